@@ -16,17 +16,20 @@ CONTAINER = "/v1/AUTH_a/c"
 COLOUR = "x-container-meta-colour"
 
 
-def begun(nodes, proxy):
+def begun(strong_nodes, proxy):
     """A DELETE under way, of which the container's servers know."""
     task = green.spawn(proxy.delete, CONTAINER)
-    eventually(lambda: nodes.asked("container", "POST") or nodes.asked("container", "DELETE"), "no server was asked")
+    eventually(
+        lambda: strong_nodes.asked("container", "POST") or strong_nodes.asked("container", "DELETE"),
+        "no server was asked",
+    )
     return task
 
 
-def test_a_delete_that_is_refused_changes_nothing_that_others_see(nodes, machines):
+def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, machines):
     first, second = machines
     assert second.head(CONTAINER).status == 204  # Which may go by that for a second.
-    deleting, seen = begun(nodes, first), set()
+    deleting, seen = begun(strong_nodes, first), set()
     assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
     outcome = green.spawn(lambda: (deleting.join().status, seen.add("over"))[0])
     while "over" not in seen:
@@ -37,11 +40,11 @@ def test_a_delete_that_is_refused_changes_nothing_that_others_see(nodes, machine
     assert second.get(CONTAINER).headers[COLOUR] == "blue"
 
 
-def test_who_comes_while_a_container_is_deleted_waits_for_the_outcome(nodes, machines):
+def test_who_comes_while_a_container_is_deleted_waits_for_the_outcome(strong_nodes, machines):
     first, second = machines
-    third = nodes.proxy()
+    third = strong_nodes.proxy()
     assert second.head(CONTAINER).status == 204
-    deleting = begun(nodes, first)
+    deleting = begun(strong_nodes, first)
     assert third.put(f"{CONTAINER}/o", body=b"a").status == 404
     assert deleting.join().status == 204
     assert second.get(CONTAINER).status == 404
@@ -112,7 +115,7 @@ def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machi
     assert machines[1].get(CONTAINER).headers[COLOUR] == "blue"
 
 
-def test_a_put_that_ends_too_late_is_taken_back(nodes, machines, at_look):
+def test_a_put_that_ends_too_late_is_taken_back(strong_nodes, machines, at_look):
     """Its body takes so long that the container is deleted meanwhile."""
     first, second = machines
     released = green.Future()
@@ -123,12 +126,12 @@ def test_a_put_that_ends_too_late_is_taken_back(nodes, machines, at_look):
         yield b"b"
 
     def release():
-        rows = len(nodes.asked("container", "PUT"))
+        rows = len(strong_nodes.asked("container", "PUT"))
         released.set()
-        eventually(lambda: len(nodes.asked("container", "PUT")) > rows, "no row came")
+        eventually(lambda: len(strong_nodes.asked("container", "PUT")) > rows, "no row came")
 
     putting = green.spawn(second.put, f"{CONTAINER}/o", chunks=body())
-    eventually(lambda: nodes.asked("object", "PUT"), "no server was asked")
+    eventually(lambda: strong_nodes.asked("object", "PUT"), "no server was asked")
     at_look(3, release)
     assert [first.delete(CONTAINER).status, putting.join().status] == [204, 404]
     assert [first.get(CONTAINER).status, second.get(CONTAINER).status] == [404, 404]

@@ -19,28 +19,28 @@ def names(proxy, query=""):
     return [row["name"] for row in json.loads(proxy.request("GET", CONTAINER, query=query).body)]
 
 
-def test_every_listing_has_what_one_replica_missed(nodes, machines, primaries):
+def test_every_listing_has_what_one_replica_missed(strong_nodes, machines, primaries):
     proxy = machines[0]
     for number, missing in enumerate(primaries):
-        with Away(nodes, missing, "containers"):
+        with Away(strong_nodes, missing, "containers"):
             assert proxy.put(f"{CONTAINER}/o{number}", body=b"a").status == 201
     assert {tuple(names(proxy)) for _ in range(6)} == {("o0", "o1", "o2")}
-    with Away(nodes, primaries[0], "containers"):
+    with Away(strong_nodes, primaries[0], "containers"):
         proxy.delete(f"{CONTAINER}/o1")
     assert {tuple(names(proxy)) for _ in range(6)} == {("o0", "o2")}
 
 
-def test_a_replica_without_the_container_hides_nothing(nodes, machines, primaries):
-    with Away(nodes, primaries[0], "containers"):
+def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, primaries):
+    with Away(strong_nodes, primaries[0], "containers"):
         machines[0].put("/v1/AUTH_a/c2")
         machines[0].put(f"{CONTAINER}/o", body=b"a")
-    nodes.unplug(primaries[1])
+    strong_nodes.unplug(primaries[1])
     assert {tuple(names(machines[1])) for _ in range(4)} == {("o",)}
 
 
-def test_without_a_majority_there_is_no_listing(nodes, machines, primaries):
+def test_without_a_majority_there_is_no_listing(strong_nodes, machines, primaries):
     for number in primaries[:2]:
-        nodes.unplug(number)
+        strong_nodes.unplug(number)
     assert machines[1].get(CONTAINER).status == 503
 
 
@@ -53,16 +53,18 @@ def test_what_one_machine_changes_counts_at_once_on_the_other(machines, method):
         assert second.head(CONTAINER).headers[COLOUR] == colour
 
 
-def test_what_was_told_by_a_server_that_is_gone_counts_no_longer_than_what_others_told(nodes, machines, primaries):
+def test_what_was_told_by_a_server_that_is_gone_counts_no_longer_than_what_others_told(
+    strong_nodes, machines, primaries
+):
     """Whichever of them has told it."""
     first, second = machines
     for number in primaries:
         second.app.infos.container({}, "AUTH_a", "c", fresh=True)
         with_colour = {COLOUR: f"as {number} was gone"}
-        nodes.stop(number, ("container",))
+        strong_nodes.stop(number, ("container",))
         assert first.post(CONTAINER, with_colour).status == 204
         assert second.app.infos.container({}, "AUTH_a", "c").meta["colour"] == with_colour[COLOUR]
-        nodes.start(number)
+        strong_nodes.start(number)
 
 
 def test_a_container_made_deleted_and_made_again_is_so_on_the_other_machine(machines):
@@ -91,7 +93,7 @@ def test_a_change_waits_for_nobody_who_was_not_told_anything(machines):
     assert not any("x-objstore-leased" in reply.headers for reply in write.replies)
 
 
-def test_listings_of_servers_that_do_not_say_what_they_hold(nodes, machines):
-    nodes.unknown_methods |= {"TIMES", "SPREAD"}
+def test_listings_of_servers_that_do_not_say_what_they_hold(strong_nodes, machines):
+    strong_nodes.unknown_methods |= {"TIMES", "SPREAD"}
     machines[0].put(f"{CONTAINER}/o", body=b"a")
     assert names(machines[1]) == ["o"]
