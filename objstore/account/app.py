@@ -15,7 +15,6 @@ from objstore.db.account import KIND
 from objstore.dbserver.node import DatabaseNode
 from objstore.http.dispatch import BackendApp, Handler
 from objstore.replication.db_level import DatabaseLevels
-from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock, SystemClock
 
 logger = logging.getLogger("objstore.account")
@@ -30,7 +29,7 @@ def make_app(settings: AccountServerSettings, cluster: Cluster, clock: Clock) ->
         "POST": partial(change.post, service),
         "PUT": partial(put.put, service),
     }
-    levels = DatabaseLevels.of(service.node, ReloadingRing(cluster.swift_dir / "account.ring.gz"))
+    levels = DatabaseLevels.of(service.node)
     replicating = levels.replicating(partial(replicate.replicate, service))
     return service.node.app(handlers, replicating, levels.handlers)
 

@@ -73,7 +73,7 @@ def make_app(
         "PUT": partial(_put, service),
         "UPDATE": partial(rows.update, service),
     }
-    levels = DatabaseLevels.of(service.node, ReloadingRing(cluster.swift_dir / "container.ring.gz"))
+    levels = DatabaseLevels.of(service.node)
     replicating = levels.replicating(partial(replicate.replicate, service))
     return service.node.app(handlers, replicating, levels.handlers)
 

@@ -26,6 +26,8 @@ from objstore.http.dispatch import BackendApp, Handler
 from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
+from objstore.ring.lookup import primary_ids
+from objstore.ring.reload import ReloadingRing
 from objstore.runtime import leases
 from objstore.runtime.clock import Clock
 from objstore.runtime.devices import Devices
@@ -33,7 +35,7 @@ from objstore.runtime.leases import Leases
 from objstore.runtime.votes import Votes
 from objstore.wire.container_change import is_closed
 from objstore.wire.lease import ABSENT_S, HOLDER, LEASE_S, holder_of, leased
-from objstore.wire.times import DIGEST, NO_DATABASE, NO_VOTE, TIMES, WANTS_DIGEST, Digest
+from objstore.wire.times import DIGEST, NO_DATABASE, NO_VOTE, TIMES, WANTS_DIGEST, Digest, naming
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,11 +49,14 @@ class DatabaseNode:
     clock: Clock
     leases: Leases
     votes: Votes
+    ring: ReloadingRing
 
     @classmethod
     def of(
         cls, kind: Kind, settings: DatabaseServerSettings, cluster: Cluster, clock: Clock, logger: logging.Logger
     ) -> DatabaseNode:
+        ring = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
+        ring.find()  # Now, so as to know when it is replaced.
         return cls(
             settings=settings,
             secrets=cluster.secrets,
@@ -62,6 +67,7 @@ class DatabaseNode:
             clock=clock,
             leases=leases.create(),
             votes=Votes(settings.devices, settings.recon_cache_path, kind.datadir, clock),
+            ring=ring,
         )
 
     def database(self, path: BackendPath, *names: str) -> Database:
@@ -99,7 +105,7 @@ class DatabaseNode:
         )
 
     def _voting(self, method: str, handler: Handler) -> Handler:
-        """Proxies that count votes hear whether this copy has one (wire/times.py)."""
+        """Proxies that count votes hear whether this copy has one, and who else may (wire/times.py)."""
         if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES):
             return handler
 
@@ -113,9 +119,16 @@ class DatabaseNode:
             response = handler(request)
             if not has_vote:
                 response.headers |= NO_VOTE
+            response.headers |= self._primaries(path)
             return response
 
         return answer
+
+    def _primaries(self, path: BackendPath) -> dict[str, str]:
+        ring = self.ring.find()
+        if ring is None or path.account is None:
+            return {}
+        return naming(primary_ids(ring.rows, ring.partition(self.secrets.digest(path.account, path.container))))
 
     def _leasing(self, method: str, handler: Handler) -> Handler:
         """What wire/lease.py promises to those that name themselves."""

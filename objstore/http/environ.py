@@ -68,6 +68,9 @@ BEFORE_COMMIT = "objstore.before_commit"
 CONDITION = "objstore.condition"
 """BeforeCommit of an object PUT, POST or DELETE: what has to hold of the object as it is, and still when it is written.
 It may be asked several times, and changes nothing; absent for most."""
+SETTLES = "objstore.settles"
+"""True: a filter is about to refuse a conditional write by what this read of an object finds. Earlier such writes that
+got no answer are settled first (proxy/settlement.py)."""
 NEVER_EXPIRES = "objstore.never_expires"
 """True: X-Delete-At and -After of this object PUT are checked and not stored. A filter keeps them elsewhere."""
 META_VALUE_LENGTH = "objstore.meta_value_length"

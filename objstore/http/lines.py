@@ -5,7 +5,7 @@ answers in some other way, and all goes on by HTTP:
 
     TIMES / HTTP/1.1                    HTTP/1.1 101 Switching Protocols
     Connection: Upgrade                 Connection: Upgrade
-    Upgrade: objstore-times             Upgrade: objstore-times
+    Upgrade: objstore-times/2           Upgrade: objstore-times/2
 
 From there on the client sends questions, any number before it has heard, and gets an answer to each in their order.
 """

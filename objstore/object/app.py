@@ -73,6 +73,8 @@ def build(
         HttpPeers(settings.conn_timeout), clock, settings.container_update_timeout, UnresponsiveServers()
     )
     threads = DeviceThreads(settings.threads_per_disk)
+    placement = Placement(cluster.swift_dir, cluster.policies)
+    placement.read()
     context = ObjectContext(
         engine=engine,
         policies=cluster.policies,
@@ -85,6 +87,7 @@ def build(
         expiry=ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         ),
+        placement=placement,
         votes=_votes(settings, cluster, clock),
         logger=logging.getLogger("objstore.object"),
     )
@@ -92,22 +95,21 @@ def build(
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk))
     read = ReadHandler(context)
     places = PartitionPlaces(Devices(settings.devices, settings.mount_check), GreenFs())
-    placement = Placement(cluster.swift_dir, cluster.policies)
     app = BackendApp(
         "object",
         {"GET": read, "HEAD": read, **_writes(context)},
         {
             "REPLICATE": ReplicateHandler(
-                replication, places, CatchUpHandler(replication, places, placement, _calls(settings), _sender(settings))
+                replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, placement, _writes(replication)),
+            "SSYNC": SsyncHandler(replication, places, _writes(replication)),
         },
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
             TIMES: TimesHandler(context),
             PROMISE: PromiseHandler(context),
-            SPREAD: SpreadHandler(context, places, placement, _sender(settings)),
+            SPREAD: SpreadHandler(context, places, _sender(settings)),
         },
         replication_server=settings.replication_server,
         logger=context.logger,

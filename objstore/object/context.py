@@ -14,6 +14,7 @@ from objstore.core.names import BackendPath
 from objstore.core.policy import Policies
 from objstore.http.request import Request
 from objstore.object.changes import Change, OpenChanges
+from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.update import ContainerUpdates
 from objstore.runtime.clock import Clock
@@ -42,6 +43,7 @@ class ObjectContext:
     changes: OpenChanges
     threads: DeviceThreads
     expiry: ExpiryQueue
+    placement: Placement
     votes: Mapping[int, Votes]
     logger: logging.Logger
 
@@ -57,10 +59,14 @@ class ObjectContext:
             raise UnknownPolicy(text)
         return policy.index
 
-    def told_with(self, address: ObjectAddress) -> dict[str, str]:
-        """What an answer says beside how the object is. Asked before that is looked at: a copy that has caught up in
+    def vote(self, address: ObjectAddress) -> dict[str, str]:
+        """The header of a copy that has none. Asked before the object is looked at: a copy that has caught up in
         between must not vouch for what was read before."""
         return {} if self.votes[address.policy_index].has(address.device, address.partition) else NO_VOTE
+
+    def primaries(self, address: ObjectAddress) -> dict[str, str]:
+        """The header that names them. Asked after a write: a new primary may have caught up while it was under way."""
+        return self.placement.primaries(address.policy_index, address.hash_hex)
 
     def change(self, request: Request, device: str) -> Change:
         """Around giving a name and reporting it. A replicator's copies were reported where they were written."""

@@ -11,16 +11,31 @@ from pathlib import Path
 
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
-from objstore.ring.fileformat import RingFileError
+from objstore.ring.lookup import primary_ids
 from objstore.ring.model import HASH_BITS, Node, Ring
 from objstore.ring.reload import ReloadingRing
+from objstore.wire.times import naming
 
 
 class Placement:
-    """Reads a policy's ring at the first question about it."""
+    """Of all policies."""
 
     def __init__(self, swift_dir: Path, policies: Policies) -> None:
         self._rings = {policy.index: ReloadingRing(swift_dir / f"{policy.ring_name}.ring.gz") for policy in policies}
+
+    def read(self) -> None:
+        """Before the fork: workers share the rings, and each of them knows when one is replaced."""
+        for ring in self._rings.values():
+            ring.find()
+
+    def primaries(self, policy_index: int, hash_hex: str) -> dict[str, str]:
+        """The header that names those of an object; none without a ring."""
+        ring = self._ring(policy_index)
+        return {} if ring is None else naming(primary_ids(ring.rows, ring.partition(bytes.fromhex(hash_hex))))
+
+    def established_primary(self, policy_index: int, partition: int, device_id: int) -> Node | None:
+        """See ReloadingRing."""
+        return self._rings[policy_index].established_primary(partition, device_id)
 
     def fits(self, policy_index: int, partition: str, hash_hex: str) -> bool:
         """False when the ring puts this hash elsewhere. While the partition power is being raised both places count."""
@@ -38,7 +53,4 @@ class Placement:
         return [Node(device) for device in found if device is not None]
 
     def _ring(self, policy_index: int) -> Ring | None:
-        try:
-            return self._rings[policy_index].current
-        except RingFileError:
-            return None
+        return self._rings[policy_index].find()

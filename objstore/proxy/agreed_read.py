@@ -11,13 +11,13 @@ all primaries were away, by a policy that allows that.
 
 from __future__ import annotations
 
-from objstore.http.client import ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import Exchange
 from objstore.proxy.agreement import Agreement
 from objstore.proxy.primary_calls import PrimaryCalls
+from objstore.proxy.voters import Voters
 from objstore.wire.object_read import CHANGED, WRITTEN
-from objstore.wire.times import VOTE, Times
+from objstore.wire.times import Times
 
 _ROUNDS_AT_MOST = 8
 """The name may be written all the time; each round finds it newer."""
@@ -36,6 +36,7 @@ class AgreedRead:
         self._calls = calls
         self._is_thorough = is_thorough
         self._agreement = Agreement(len(calls.nodes))
+        self._voters = Voters()
         self._full: Exchange | None = None
         self.winner: Exchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
@@ -73,7 +74,7 @@ class AgreedRead:
             heard += settled
         full = next((each for each in heard if each.request is self._calls.request), None)
         other = next((each for each in heard if each is not full), None)
-        if full is not None and other is not None and _is_same_copy(full.head, other.head):
+        if full is not None and other is not None and self._is_same_copy(full, other):
             assert full.head is not None
             self._calls.let_go(other)
             self.status, self.winner = full.head.status, full
@@ -81,6 +82,16 @@ class AgreedRead:
         for exchange in heard:
             self._take(exchange)
         return False
+
+    def _is_same_copy(self, full: Exchange, short: Exchange) -> bool:
+        """Whether both answers are about an object, and about the same, and both have a vote."""
+        one, other = full.head, short.head
+        if one is None or other is None or one.status >= HTTPStatus.BAD_REQUEST or other.status != HTTPStatus.OK:
+            return False
+        self._voters.hear(full.node, one.headers)
+        self._voters.hear(short.node, other.headers)
+        is_same = all(one.headers.get(name) == other.headers.get(name) for name in _DATES)
+        return is_same and len(self._voters.indexes) == 2
 
     def _listen(self) -> tuple[int, ...]:
         """Until a majority has the same, or nobody is left to say more: then nobody."""
@@ -113,7 +124,8 @@ class AgreedRead:
         head = exchange.head
         assert head is not None
         times = Times.of(is_success(head.status) or head.status in _WITH_COPY, head.headers)
-        self._agreement.hear(primary, times, has_vote=VOTE not in head.headers)
+        self._voters.hear(node, head.headers)
+        self._agreement.hear(primary, times, self._voters.indexes)
         if exchange.request is calls.request:
             self._drop_full()
             self._full = exchange
@@ -155,12 +167,3 @@ class AgreedRead:
         if self._full is not None:
             self._calls.let_go(self._full)
             self._full = None
-
-
-def _is_same_copy(one: ResponseHead | None, other: ResponseHead | None) -> bool:
-    """Whether both answers are about an object, and about the same, and both have a vote."""
-    if one is None or other is None or one.status >= HTTPStatus.BAD_REQUEST or other.status != HTTPStatus.OK:
-        return False
-    if VOTE in one.headers or VOTE in other.headers:
-        return False
-    return all(one.headers.get(name) == other.headers.get(name) for name in _DATES)

@@ -12,12 +12,13 @@ others, could find what was there before. So:
 An object has two dates, that of its body and that of its last POST, and of each the majority decides. Who knows nothing
 of a name has no vote against who has it. Handoffs have none at all.
 
-A primary without a vote may have lost what it acknowledged (runtime/votes.py). It is counted as if it had not answered;
+A primary without a vote may have lost what it acknowledged (voters.py). It is counted as if it had not answered;
 but when all have, whatever is left of the name is known, and the newest of it is brought to everybody.
 """
 
 from __future__ import annotations
 
+from collections.abc import Set
 from typing import NamedTuple
 
 from objstore.proxy.quorum import majority
@@ -40,9 +41,10 @@ class Agreement:
         self._heard: dict[int, Times] = {}
         self._voters: set[int] = set()
 
-    def hear(self, primary: int, times: Times, *, has_vote: bool = True) -> None:
+    def hear(self, primary: int, times: Times, voters: Set[int]) -> None:
+        """voters: who has a vote, after this answer."""
         self._heard[primary] = times
-        (self._voters.add if has_vote else self._voters.discard)(primary)
+        self._voters = self._heard.keys() & voters
 
     def brought(self, holder: int, primary: int) -> None:
         """A primary has been given all that another one has."""

@@ -7,8 +7,8 @@
 
 So of several who name the same state one is stored, and the others find what it has left: two majorities share a
 server, and that one has promised to one of them. Who is gone before it writes delays others until its promises are
-over. An answer that does not come is settled by the next who writes: what a majority has is there for good, and what
-fewer have is brought to the others, or comes too late.
+over. A write without an answer is settled by the next who compares: a PUT or DELETE is dated after it, which rules it
+out; before a POST, and before a refusal, it is made to show or never to (settlement.py).
 
 Where a server knows no promises (Swift's, and older ones of ours) the write follows right after the look; and
 `If-None-Match: *` goes with it, which each server judges by what it has.
@@ -32,12 +32,12 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.answers import failure
 from objstore.proxy.promises import Outcome, Promises
 from objstore.proxy.services import Place, Services
+from objstore.proxy.settlement import Settlement
 from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import after
 from objstore.proxy.write import Write
 from objstore.runtime import green
 from objstore.wire.promise import PROMISED_WRITE
-from objstore.wire.request import POLICY_INDEX, TRANSACTION
 from objstore.wire.times import NOTHING, Times
 
 PATIENCE_S = 20.0
@@ -45,7 +45,6 @@ PATIENCE_S = 20.0
 TURNS = 5
 """How often a write is tried that comes too late each time."""
 _PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
-_TRACED = frozenset({"Host", title(POLICY_INDEX), title(TRANSACTION)})
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
@@ -82,14 +81,23 @@ class Comparison:
         conditions = [(title(name), value) for name in OF_WRITES if (value := request.header(name)) is not None]
         self._asked = [*headers, *conditions]
         self._use_replication = use_replication
-        traced = [item for item in headers if item[0] in _TRACED]
-        self._promises = Promises(services, place, traced, use_replication=use_replication)
+        self._promises = Promises(services, place, headers, use_replication=use_replication)
+        self._settlement = Settlement(services, place, headers, use_replication=use_replication)
         self._seen = NOTHING
         self._looks = 0
         self._has_looked = False
 
     def look(self) -> Response | None:
         """What the client hears when its condition does not hold, or nobody can say."""
+        refusal = self._judge()
+        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return refusal
+        settled = self._settlement.run()
+        if settled is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return refusal if self._seen.covers(settled) else self._judge()
+
+    def _judge(self) -> Response | None:
         self._looks += 1
         read = self._services.read_object(
             self._place,
@@ -103,9 +111,9 @@ class Comparison:
             assert read.winner.head is not None
             status, headers = read.winner.head.status, read.winner.head.headers
             read.winner.discard()
+            self._seen = Times.of(True, headers)
             if not is_success(status):
                 return failure(HTTPStatus.PRECONDITION_FAILED)
-            self._seen = Times.of(True, headers)
         elif read.status == HTTPStatus.NOT_FOUND:
             self._seen = Times.of(False, read.heads.get(read.status, {}))
             if self._request.header("if-match") is not None:
@@ -128,16 +136,26 @@ class Comparison:
             self._has_looked = False
             if fixed is not None and fixed <= self._seen.touched:
                 return failure(HTTPStatus.CONFLICT)
-            stamp = fixed or after(self._seen.touched, self._services.clock.now())
+            stamp = fixed or after(max(self._seen.touched, self._promises.unsettled), self._services.clock.now())
             outcome = self._promises.ask(stamp, self._seen)
             if outcome is Outcome.GIVEN:
-                return Turn(stamp, is_promised=True)
+                if self._rules_out_others(stamp):
+                    return Turn(stamp, is_promised=True)
+                self._promises.withdraw(stamp, self._promises.given)
+                is_dated_again = fixed is None and self._request.method != "POST"
+                if not is_dated_again and self._settlement.run() is None:
+                    break
             if outcome is Outcome.UNKNOWN:
                 return Turn(stamp, may_only_create=self._request.header("if-none-match") == "*")
             if outcome is Outcome.UNHEARD or green.monotonic() > give_up_s:
                 break
             green.sleep(random.uniform(0, pause_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _rules_out_others(self, stamp: Timestamp) -> bool:
+        """Whether no earlier write without an answer can show after this one. A body would show under a POST."""
+        unsettled = self._promises.unsettled
+        return not unsettled.is_set() or (stamp > unsettled and self._request.method != "POST")
 
     def carry_out(self, fixed: Timestamp | None, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
         """write() in its turn; (its date, what came of it), or why it was not."""

@@ -16,7 +16,7 @@ from objstore.core.headers import LATER, environ_key, header_name, title
 from objstore.http.environ import TRANSACTION_ID, Environ
 from objstore.http.identity import IDENTITY_HEADERS
 from objstore.wire.lease import LEASED
-from objstore.wire.times import DIGEST, VOTE
+from objstore.wire.times import DIGEST, PRIMARIES, VOTE
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
 
 _NEVER_SENT = frozenset({
@@ -28,6 +28,7 @@ _NEVER_SENT = frozenset({
 }) | IDENTITY_HEADERS | NEVER_OF_CLIENTS  # fmt: skip
 _NEVER_ANSWERED = frozenset({
     "connection", "keep-alive", "transfer-encoding", "date", "server", "trailer", LATER, LEASED, DIGEST, VOTE,
+    PRIMARIES,
 })  # fmt: skip
 _CONTAINER_KEPT = frozenset({"x-container-read", "x-container-write", "x-container-sync-key", "x-container-sync-to",
                              "x-versions-location"})  # fmt: skip

@@ -17,7 +17,8 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import Exchange
 from objstore.proxy.primary_calls import PrimaryCalls
 from objstore.proxy.quorum import majority
-from objstore.wire.times import DIGEST, NO_DATABASE, VOTE, Digest
+from objstore.proxy.voters import Voters
+from objstore.wire.times import DIGEST, NO_DATABASE, Digest
 
 
 class LevelRead:
@@ -29,7 +30,7 @@ class LevelRead:
         self._calls = calls
         self._with_rows = with_rows
         self._digests: dict[int, Digest] = {}
-        self._voters: set[int] = set()
+        self.voters = Voters()
         self._needed = majority(len(calls.nodes))
         self._first: Exchange | None = None
         self.winner: Exchange | None = None
@@ -54,9 +55,10 @@ class LevelRead:
 
     def _counted(self) -> Mapping[int, Digest]:
         """What those hold who vote; where they are no majority, all, if everybody has answered."""
-        if len(self._voters) < self._needed and len(self._digests) == len(self._calls.nodes):
+        voters = self.voters.indexes
+        if len(voters) < self._needed and len(self._digests) == len(self._calls.nodes):
             return self._digests
-        return {primary: digest for primary, digest in self._digests.items() if primary in self._voters}
+        return {primary: digest for primary, digest in self._digests.items() if primary in voters}
 
     def _listen(self) -> None:
         """Until so many have said what they hold, and somebody has answered the request; where nobody has a database,
@@ -79,13 +81,13 @@ class LevelRead:
             self.is_unknown = True
         elif not calls.is_answered(exchange):
             self._digests.pop(primary, None)
-            self._voters.discard(primary)
+            self.voters.lose(exchange.node)
         else:
             assert exchange.head is not None
             digest = Digest.parse(exchange.head.headers.get(DIGEST))
             self.is_unknown = self.is_unknown or digest is None
             self._digests[primary] = digest or NO_DATABASE
-            (self._voters.discard if VOTE in exchange.head.headers else self._voters.add)(primary)
+            self.voters.hear(exchange.node, exchange.head.headers)
             if exchange.request is calls.request and self._first is None:
                 self._first = exchange
             else:

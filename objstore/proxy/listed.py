@@ -8,7 +8,7 @@ been slow, or come back. If that does not help nobody can promise it, and the cl
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from objstore.http.client import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
@@ -24,7 +24,9 @@ _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
 """Before each time that the write is sent again."""
 
 
-def is_in_doubt(requests: Sequence[BackendRequest], replies: Iterable[WriteReply], rows: Place) -> bool:
+def is_in_doubt(
+    services: Services, requests: Sequence[BackendRequest], replies: Iterable[WriteReply], rows: Place
+) -> bool:
     """Whether fewer than a majority have the row, as far as is known. requests: of each slot of the write. rows: the
     place of the container."""
     replies = list(replies)
@@ -36,7 +38,7 @@ def is_in_doubt(requests: Sequence[BackendRequest], replies: Iterable[WriteReply
         if request is not None and _is_done(request.method, reply.status):
             named = decode(CONTAINER, {name.lower(): value for name, value in request.headers}.get)
             taken.update(taken_of(named, reply.headers))
-    return len(taken) < majority(len(rows.primaries))
+    return not _is_majority(services, rows, taken)
 
 
 def is_brought(
@@ -56,14 +58,24 @@ def is_brought(
                 exchange.fail(PeerTimedOut(f"no answer to {method}"))
             taken = _taken(services, exchange, targets)
             if taken is not None:
-                if taken >= majority(len(targets)):
+                if _is_majority(services, rows, taken):
                     return True
                 break  # Another server would reach no more of them.
     return False
 
 
-def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) -> int | None:
-    """How many have the row; None of a server that has not done the write, or does not answer. Where there is something
+def _is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
+    """Whether these are all servers of the container, or enough of those that count."""
+    places = {(target.address, target.device) for target in taken}
+    votes = sum(
+        (node.address, node.name) in places or (node.replication_address, node.name) in places
+        for node in services.row_voters(rows)
+    )
+    return len(taken) >= len(rows.primaries) or votes >= majority(len(rows.primaries))
+
+
+def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:
+    """Who has the row; None of a server that has not done the write, or does not answer. Where there is something
     newer, that has a row of its own."""
     head = exchange.head
     if head is None:
@@ -75,7 +87,7 @@ def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) ->
         services.faults.refused(exchange.node, head.status)
         return None
     is_known = _is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
-    return len(taken_of(targets, head.headers)) if is_known else None
+    return taken_of(targets, head.headers) if is_known else None
 
 
 def _is_done(method: str, status: int) -> bool:

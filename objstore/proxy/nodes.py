@@ -182,11 +182,12 @@ class NodeOrder:
         else:
             yield from sorted(islice(handoffs, limit), key=self._ordering.key)
 
-    def writing(self, ring: Ring, partition: int) -> Writing:
-        """With write affinity, local nodes come before remote primaries; replication moves the copies on later."""
+    def writing(self, ring: Ring, partition: int, *, needs_primaries: bool = False) -> Writing:
+        """With write affinity, local nodes come before remote primaries; replication moves the copies on later.
+        needs_primaries: nobody else has a vote, so that there can be no affinity."""
         primaries = list(ring.primaries(partition))
         handoffs = _later(lambda: ring.handoffs(partition))
-        if self._ordering.is_local is not None:
+        if self._ordering.is_local is not None and not needs_primaries:
             primaries, handoffs = self._local_first(primaries, handoffs)
         left_out: list[Node] = []
         return Writing(self._slots(primaries, left_out), self._usable(handoffs, left_out), left_out)

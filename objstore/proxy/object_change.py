@@ -79,7 +79,7 @@ class Changes:
             return True
         account, container, _ = change.names
         rows = services.container_place(account, container)
-        if not is_in_doubt(write.replicas.requests, write.replies, rows):
+        if not is_in_doubt(services, write.replicas.requests, write.replies, rows):
             return True
         headers = [*self.headers(change, Turn(stamp)), (_CLEANS, "f")]
         method, replicated = change.request.method, change.is_replicated

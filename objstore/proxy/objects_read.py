@@ -8,6 +8,7 @@ from objstore.core.headers import is_true, title
 from objstore.core.names import ClientPath
 from objstore.http.access import denial
 from objstore.http.client import PeerError
+from objstore.http.environ import SETTLES
 from objstore.http.request import Request
 from objstore.http.response import HTML, Response
 from objstore.http.status import HTTPStatus
@@ -20,6 +21,7 @@ from objstore.proxy.object_body import Extent, ObjectBody
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.read import Read
 from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.settlement import Settlement
 from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
@@ -71,8 +73,13 @@ class ObjectReads:
     def _answer(self, request: Request, place: Place, backend: BackendRequest, name: str) -> Response:
         is_newest = is_true(request.environ.get("HTTP_X_NEWEST"))
         replicated = uses_replication(request.environ)
+        settles = SETTLES in request.environ
+        if settles and Settlement(self._services, place, backend.headers, use_replication=replicated).run() is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         for _ in range(_BROKEN_READS_AT_MOST):
-            read = self._services.read_object(place, backend, is_newest=is_newest, use_replication=replicated)
+            read = self._services.read_object(
+                place, backend, is_newest=is_newest, is_agreed=settles, use_replication=replicated
+            )
             winner = read.winner
             if winner is None:
                 return _absent(request, read)

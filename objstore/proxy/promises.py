@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum
 
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
 from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services
-from objstore.proxy.targets import Headers
+from objstore.proxy.voters import Voters
 from objstore.ring.model import Node
 from objstore.runtime import green
-from objstore.wire.promise import PROMISE, question, withdrawal
-from objstore.wire.times import VOTE, Times
+from objstore.wire.promise import PROMISE, Unkept, plain_headers, question, withdrawal
+from objstore.wire.times import Times
 
 PATIENCE_S = 2.0
 """How long servers may take; storage/promises.py allows for a little more."""
@@ -29,14 +29,18 @@ class Outcome(Enum):
 
 
 class Promises:
-    """Of one object. headers: what such a request has besides."""
+    """Of one object. headers: of any request about it."""
 
-    def __init__(self, services: Services, place: Place, headers: Headers, *, use_replication: bool) -> None:
+    def __init__(
+        self, services: Services, place: Place, headers: Sequence[tuple[str, str]], *, use_replication: bool
+    ) -> None:
         self._services = services
         self._place = place
-        self._headers = headers
+        self._headers = plain_headers(headers)
         self._use_replication = use_replication
-        self._given: list[Node] = []
+        self.given: list[Node] = []
+        self.unsettled = ZERO
+        """The date of the latest write that those who gave them had promised before, and that may still show."""
 
     def ask(self, stamp: Timestamp, seen: Times) -> Outcome:
         """For a write with that timestamp, to an object that is as it was seen. What is given without a majority is
@@ -46,7 +50,7 @@ class Promises:
         asked = self._start(primaries, question(stamp, seen))
         deadline_s = green.monotonic() + PATIENCE_S
         statuses: list[int] = []
-        self._given, votes = [], 0
+        self.given, self.unsettled, voters = [], ZERO, Voters()
         while asked and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             settled = wait_for_some(asked, deadline_s)
             if not settled:
@@ -55,28 +59,29 @@ class Promises:
                 asked.remove(exchange)
                 status = self._heard(exchange)
                 statuses.append(status)
-                if is_success(status):
-                    self._given.append(exchange.node)
-                    votes += exchange.head is not None and VOTE not in exchange.head.headers
-            if votes == needed:
+                if exchange.head is not None and is_success(status):
+                    self.given.append(exchange.node)
+                    earlier = [each.stamp for each in Unkept.all_in(exchange.head.headers) if each.is_open(seen)]
+                    self.unsettled = max([self.unsettled, *earlier])
+                    voters.hear(exchange.node, exchange.head.headers)
+            if len(voters.indexes) == needed:
                 # Who promises a little later will have the write, too.
                 deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
         for exchange in asked:
             self._services.faults.failed(exchange.node, PeerTimedOut(f"no answer to {PROMISE}"))
             exchange.discard()
         # Who may have forgotten what it promised before does not count, unless nobody is left who could remember more.
-        is_given = votes >= needed or len(self._given) == len(primaries)
+        is_given = len(voters.indexes) >= needed or len(self.given) == len(primaries)
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return Outcome.GIVEN
-        self.withdraw(stamp)
+        self.withdraw(stamp, self.given)
         if HTTPStatus.METHOD_NOT_ALLOWED in statuses:
             return Outcome.UNKNOWN
         return Outcome.REFUSED if HTTPStatus.CONFLICT in statuses else Outcome.UNHEARD
 
-    def withdraw(self, stamp: Timestamp) -> None:
+    def withdraw(self, stamp: Timestamp, nodes: Sequence[Node]) -> None:
         """That write will not come. A server that does not hear of it waits until its promise is over."""
-        given, self._given = self._given, []
-        asked = self._start(given, withdrawal(stamp))
+        asked = self._start(nodes, withdrawal(stamp))
         deadline_s = green.monotonic() + self._place.settings.post_quorum_timeout
         while asked and (settled := wait_for_some(asked, deadline_s)):
             for exchange in settled:

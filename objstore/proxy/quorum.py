@@ -31,7 +31,7 @@ count with those that did it (`counts_newer_as_stored`). Of containers and accou
 
 Where consistency is strong (`is_strong`) a read must find every acknowledged write, whomever it asks (agreement.py):
 then a quorum is a majority (3 of 4, 2 of 2), and handoffs do not vote. What they store is kept all the same. A primary
-without a vote (runtime/votes.py) may have forgotten something later, or the rows of a container that is to be deleted:
+without a vote (voters.py) may have forgotten something later, or the rows of a container that is to be deleted:
 its answer counts when all others have answered, too. It does not outvote a primary that finds nothing to be changed:
 those that succeed may have missed the DELETE, and the one without a vote may have forgotten it.
 
@@ -117,6 +117,11 @@ class WriteQuorum:
             held, self._held = self._held, {}
             for each, answer in held.items():
                 self._count(each, answer, True)
+
+    def hold(self, slot: int) -> None:
+        """A primary whose answer was counted turns out to have no vote."""
+        self._held[slot], self._slots[slot] = self._slots[slot], 0
+        self.success_count -= is_success(self._held[slot])
 
     def _may_count_held(self) -> bool:
         """Whether all have answered, and nobody with a vote finds nothing where others find something. A DELETE of an

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol
 
@@ -72,6 +72,10 @@ class Place(NamedTuple):
     def primaries(self) -> Sequence[Node]:
         return self.ring.primaries(self.partition)
 
+    def writing(self, *, is_strong: bool = False) -> Writing:
+        """Who gets a write. is_strong: whatever the policy."""
+        return self.order.writing(self.ring, self.partition, needs_primaries=is_strong or self.settings.is_strong)
+
 
 class Services:
     def __init__(
@@ -113,6 +117,8 @@ class Services:
         self._timed_means = replace(self._means, timings=self.timings)
         self._order = self._ordered(settings)
         self._container_places: dict[tuple[str, str], Place] = {}
+        self._named: dict[int, Set[int]] = {}
+        """Partitions of containers whose servers go by another ring: who is a primary by that."""
         # By identity: all settings live as long as this does.
         self._read_times = {id(own): _read_times(own) for own in (settings, *policy_settings.values())}
         self._orders = {index: self._ordered(own) for index, own in policy_settings.items()}
@@ -212,7 +218,7 @@ class Services:
         if not (place.settings.is_strong or is_agreed) or len(place.primaries) == 1:
             answers_required = len(place.primaries) if is_newest else 1
             return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
-        agreed = AgreedRead(self._primary_calls(place, request, use_replication), is_thorough=is_thorough)
+        agreed = AgreedRead(self.primary_calls(place, request, use_replication), is_thorough=is_thorough)
         agreed.run()
         if not agreed.knows_nothing:
             return agreed
@@ -231,14 +237,29 @@ class Services:
         consistency is not strong. The read has run."""
         if place.settings.is_strong and len(place.primaries) > 1:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
-            level = LevelRead(self._primary_calls(place, request, use_replication), with_rows=with_rows)
+            level = LevelRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
             level.run()
+            self._note_voters(place, level.voters.named)
             if not level.is_unknown:
                 return level
             answers_required = majority(len(place.primaries))
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
-    def _primary_calls(self, place: Place, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
+    def row_voters(self, place: Place) -> Sequence[Node]:
+        """The primaries of a container whose rows count: those that its servers named when they were asked last, which
+        is before each lease."""
+        named = self._named.get(place.partition)
+        return [node for node in place.primaries if named is None or node.id in named]
+
+    def _note_voters(self, place: Place, named: Set[int] | None) -> None:
+        if place.ring is not self.rings.container.current:
+            return
+        if named is None or all(node.id in named for node in place.primaries):
+            self._named.pop(place.partition, None)
+        else:
+            self._named[place.partition] = named
+
+    def primary_calls(self, place: Place, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
         is_timed = place.settings.sorting_method == "timing"
         return PrimaryCalls(
             self._timed_means if is_timed else self._means,
@@ -274,7 +295,7 @@ class Services:
 
     def write(self, place: Place, plan: RequestPlan, *, use_replication: bool = False) -> Write:
         """Send a small write to every replica. The Write has run."""
-        return self._write(place.order.writing(place.ring, place.partition), place, plan, use_replication)
+        return self._write(place.writing(), place, plan, use_replication)
 
     def write_object(
         self,
@@ -286,7 +307,7 @@ class Services:
         use_replication: bool = False,
     ) -> Write:
         """As write, for a PUT or POST of an object; ignores_404_after_success, is_promised: see WriteQuorum."""
-        whom = place.order.writing(place.ring, place.partition)
+        whom = place.writing(is_strong=is_promised)
         rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
         return self._write(whom, place, plan, use_replication, is_promised, **rules)
 
@@ -312,7 +333,7 @@ class Services:
         whatever the policy."""
         rules = {"is_strong": is_strong or place.settings.is_strong, "counts_newer_as_stored": True}
         upload = Upload(self._new_write(place, plan, use_replication, rules), boundary)
-        upload.open(place.order.writing(place.ring, place.partition), needs_footers=needs_footers)
+        upload.open(place.writing(is_strong=is_strong), needs_footers=needs_footers)
         return upload
 
     def _write(

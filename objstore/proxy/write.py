@@ -30,6 +30,7 @@ from objstore.proxy.quorum import WriteQuorum
 from objstore.proxy.replicas import Replicas
 from objstore.proxy.takeover import repeated, taken_over
 from objstore.proxy.targets import RequestPlan
+from objstore.proxy.voters import Voters
 from objstore.proxy.write_states import (
     DECIDED,
     LENDS,
@@ -44,7 +45,6 @@ from objstore.proxy.write_states import (
 from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.wire.object_put import Offers
-from objstore.wire.times import VOTE
 
 FINAL_PATIENCE_S = 60.0
 """How long the last answers are awaited while the quorum is missing: the body is gone, and fsync of it may be slow."""
@@ -94,6 +94,9 @@ class Write:
         self.stored: dict[int, Node] = {}
         """Who did the write, by slot."""
         self._ready: dict[int, Exchange] = {}
+        self._voters = Voters()
+        self._voting: dict[int, int] = {}
+        """Primaries whose answers were counted: the slot of each."""
         self._needs_footers = False
         self._has_looked_further = False
 
@@ -230,10 +233,22 @@ class Write:
         is_stored = is_success(head.status)
         replicas.happened(slot, Event.STORED if is_stored else Event.DECLINED)
         if slot < replicas.count:
-            self.quorum.vote(slot, head.status, is_primary=is_primary, has_vote=VOTE not in head.headers)
+            self._count(exchange, head)
             if is_stored:
                 self.stored[slot] = exchange.node
         return None
+
+    def _count(self, exchange: Exchange, head: ResponseHead) -> None:
+        primary = exchange.node.index
+        if primary is None or not self.quorum.is_strong:
+            return self.quorum.vote(exchange.slot, head.status, is_primary=primary is not None)
+        self._voters.hear(exchange.node, head.headers)
+        voters = self._voters.indexes
+        for former in self._voting.keys() - voters:
+            self.quorum.hold(self._voting.pop(former))
+        if primary in voters:
+            self._voting[primary] = exchange.slot
+        return self.quorum.vote(exchange.slot, head.status, has_vote=primary in voters)
 
     def _take_interim(self, exchange: Exchange, head: ResponseHead) -> None:
         """A 100 Continue."""

@@ -27,7 +27,6 @@ from objstore.replication.db_file import Files
 from objstore.replication.db_plan import Fate
 from objstore.replication.db_sender import Sender
 from objstore.ring.model import Node
-from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.wire import catch_up
 from objstore.wire.container_change import CLOSED, is_closed
@@ -43,18 +42,17 @@ _log = logging.getLogger("objstore.replication")
 
 @dataclass(frozen=True, slots=True)
 class DatabaseLevels:
-    """ring: whose devices X-Objstore-To names. segments: of a path to a database of this kind."""
+    """segments: of a path to a database of this kind."""
 
     node: DatabaseNode
-    ring: ReloadingRing
     sender: Sender
     segments: int
 
     @classmethod
-    def of(cls, node: DatabaseNode, ring: ReloadingRing) -> DatabaseLevels:
+    def of(cls, node: DatabaseNode) -> DatabaseLevels:
         peers = DatabasePeers(ConnectionPool(), conn_timeout_s=_CONNECT_S, node_timeout_s=PATIENCE_S)
         sender = Sender(peers, Files(peers), node.policies, node.clock)
-        return cls(node, ring, sender, 3 if node.databases.kind.server == "account" else 4)
+        return cls(node, sender, 3 if node.databases.kind.server == "account" else 4)
 
     @property
     def handlers(self) -> Mapping[str, Handler]:
@@ -88,17 +86,17 @@ class DatabaseLevels:
         return lambda request: self.catch_up(request) if catch_up.is_question(request.header) else replicate(request)
 
     def catch_up(self, request: Request) -> Response:
-        """Raises BadRequest, RingFileError, DeviceUnavailable."""
+        """Raises BadRequest, DeviceUnavailable."""
         device_path = self.node.devices.path(request.backend_path(2, 2).device)
         target, partitions = catch_up.asked(request.header, request.body.read(catch_up.BYTES_MAX + 1))
         until_s = green.monotonic() + catch_up.ANSWER_S
         done = []
-        for node in self._nodes([target]):
-            for partition in partitions:
-                if self._has_all(node, device_path, partition, until_s):
-                    done.append(partition)
-                if green.monotonic() > until_s:
-                    break
+        for partition in partitions:
+            node = self.node.ring.established_primary(partition, target)
+            if node is not None and self._has_all(node, device_path, partition, until_s):
+                done.append(partition)
+            if green.monotonic() > until_s:
+                break
         return Response(HTTPStatus.OK, {"content-type": catch_up.CONTENT_TYPE}, catch_up.encode(done))
 
     def _has_all(self, node: Node, device_path: str, partition: int, until_s: float) -> bool:
@@ -122,7 +120,7 @@ class DatabaseLevels:
         return True
 
     def _nodes(self, device_ids: Iterable[int]) -> Iterator[Node]:
-        devices = self.ring.current.devices
+        devices = self.node.ring.current.devices
         return (Node(device) for each in device_ids if each < len(devices) and (device := devices[each]) is not None)
 
     def _is_brought(self, database: Database, state: outbound.LocalState, node: Node, partition: str) -> bool:

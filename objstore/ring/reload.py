@@ -7,11 +7,12 @@ interval. A file that cannot be used never replaces a ring that can. See doc/for
 from __future__ import annotations
 
 import logging
+import math
 import os
 from pathlib import Path
 
 from objstore.ring.fileformat import RingFileError, load
-from objstore.ring.model import Ring
+from objstore.ring.model import Node, Ring
 from objstore.runtime.clock import Clock, SystemClock
 
 CHECK_INTERVAL_S = 15.0
@@ -28,6 +29,7 @@ class ReloadingRing:
         self._clock = clock or SystemClock()
         self._ring: Ring | None = None
         self._checked_s = 0.0
+        self._missed_s = self._known_s = -math.inf
         # What the file was when it was last read, well or not: a bad file is neither read nor reported again.
         self._signature: tuple[int, ...] | None = None
 
@@ -44,6 +46,24 @@ class ReloadingRing:
             self._refresh(self._ring)
         return self._ring
 
+    def find(self) -> Ring | None:
+        """For who can do without: None while there is no usable ring, which is looked for once per interval."""
+        if self._ring is None and self._clock.monotonic() - self._missed_s < self._interval_s:
+            return None
+        try:
+            return self.current
+        except RingFileError:
+            self._missed_s = self._clock.monotonic()
+            return None
+
+    def established_primary(self, partition: int, device_id: int) -> Node | None:
+        """A device, if it is a primary of the partition for every process that follows this file; so None for a while
+        after the file has changed."""
+        ring = self.find()
+        if ring is None or self._clock.monotonic() < self._known_s or partition >= ring.partition_count:
+            return None
+        return next((node for node in ring.primaries(partition) if node.id == device_id), None)
+
     def _refresh(self, old: Ring) -> None:
         # Taken before reading: a file replaced in between is seen as changed at the next check.
         signature = self._file_signature()
@@ -55,7 +75,15 @@ class ReloadingRing:
         except RingFileError as error:
             _logger.error("ring not reloaded, keeping the one in use: %s version=%s", error, old.version)
             return
+        self._known_s = self._clock.monotonic() + self._interval_s - self._file_age_s()
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)
+
+    def _file_age_s(self) -> float:
+        """Since it was put there; 0 where that is not known."""
+        try:
+            return max(0.0, self._clock.now().seconds - os.stat(self.path).st_ctime)
+        except OSError:
+            return 0.0
 
     def _file_signature(self) -> tuple[int, ...] | None:
         """Changes with every replacement, also by an older file; None while there is no file."""

@@ -7,14 +7,18 @@ itself.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from objstore.core.conditional import entity_tags
+from objstore.http.environ import SETTLES
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.s3 import etags
 from objstore.s3.call import Call
 from objstore.s3.errors import S3Error
+
+Facts = Mapping[str, object]
 
 
 class Condition:
@@ -23,13 +27,18 @@ class Condition:
     __slots__ = ()
 
     def check(self) -> None:
-        """Raises S3Error when it does not hold now."""
+        """Before the write. Raises S3Error when it does not hold, nor by a write that may still come to light."""
+        if self.refusal() is not None:
+            self.judge({SETTLES: True})
+
+    def judge(self, facts: Facts) -> None:
+        """Raises S3Error when it does not hold now. facts: for the read that finds out."""
         raise NotImplementedError
 
     def refusal(self) -> Response | None:
         """For http.environ.CONDITION."""
         try:
-            self.check()
+            self.judge({})
         except S3Error as error:
             return Response(error.status)
         return None
@@ -55,9 +64,8 @@ class WriteCondition(Condition):
             None if none_match is None else entity_tags(none_match, weakly=True),
         )
 
-    def check(self) -> None:
-        """Raises S3Error when it does not hold now."""
-        etag = current_etag(self.call)
+    def judge(self, facts: Facts) -> None:
+        etag = _current_etag(self.call, facts)
         if self.match is not None:
             if etag is None:
                 raise S3Error("NoSuchKey", fields={"Key": self.call.key})
@@ -67,9 +75,9 @@ class WriteCondition(Condition):
             raise S3Error("PreconditionFailed", fields={"Condition": "If-None-Match"})
 
 
-def current_etag(call: Call) -> str | None:
+def _current_etag(call: Call, facts: Facts) -> str | None:
     """Of the object that the call is about; None where there is none. Raises S3Error."""
-    answer = call.ask("HEAD", key=call.key, headers={"x-newest": "true"})
+    answer = call.ask("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
     if answer.status == HTTPStatus.NOT_FOUND:
         answer.discard()
         return None

@@ -87,10 +87,9 @@ class _Guard(conditions.Condition):
     call: Call
     doomed: Doomed
 
-    def check(self) -> None:
-        """Raises S3Error when the condition does not hold now."""
+    def judge(self, facts: conditions.Facts) -> None:
         call, doomed = self.call, self.doomed
-        answer = call.ask("HEAD", key=doomed.key, headers={"x-newest": "true"})
+        answer = call.ask("HEAD", key=doomed.key, headers={"x-newest": "true"}, facts=facts)
         answer.discard()
         if answer.is_success:
             doomed.condition.check(answer.headers)

@@ -29,12 +29,13 @@ from objstore.storage.layout import DeviceLayout, ObjectAddress
 from objstore.storage.metadata import Metadata
 from objstore.storage.overlooked import Overlooked, overlooked
 from objstore.storage.pending import DeferredUpdate, keep
-from objstore.storage.promises import Admission, Machine, Promise, live_in, refuse_newer
+from objstore.storage.promises import Admission, Machine, Promise, live_in, refuse_newer, unkept
 from objstore.storage.quarantine import set_aside
 from objstore.storage.reader import DamagedObject, OtherName, open_object
 from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
 from objstore.storage.unreported import boot_id, make_mark
 from objstore.storage.writer import PREALLOCATE_FROM_BYTES, DiskWriter, NamedLater, WriteSettings
+from objstore.wire.promise import Unkept
 
 RECLAIM_AGE_S = 604_800.0
 
@@ -163,15 +164,28 @@ class DiskEngine:
                 if found is not None and found.holds_off(machine):
                     # Also where it has the same date: two proxies may have chosen that.
                     raise Promised(address.name, found.timestamp)
+                earlier = layout.earlier_promise(address)
+                if found is not None and found.is_later_than(Promise.read(self._fs, earlier)):
+                    found.write(self._fs, earlier)
                 Promise(timestamp, machine.now_s, machine.boot, live.names).write(self._fs, path)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         layout = self._layout(address.device)
-        partition, path = layout.partition(address.policy_index, address.partition), layout.promise(address)
-        with disk_errors(address.device), PartitionHashes(self._fs, partition).locked():
-            found = Promise.read(self._fs, path)
-            if found is not None and found.timestamp == timestamp:
-                self._fs.unlink(path)
+        partition = layout.partition(address.policy_index, address.partition)
+        with disk_errors(address.device):
+            self._fs.create_directories(partition)
+            with PartitionHashes(self._fs, partition).locked():
+                for path in (layout.promise(address), layout.earlier_promise(address)):
+                    found = Promise.read(self._fs, path)
+                    if found is not None and found.timestamp == timestamp:
+                        self._fs.unlink(path)
+
+    def unkept(self, address: ObjectAddress) -> list[Unkept]:
+        layout = self._layout(address.device)
+        with disk_errors(address.device):
+            # In this order one that becomes the earlier meanwhile is not missed.
+            last = Promise.read(self._fs, layout.promise(address))
+            return unkept(last, Promise.read(self._fs, layout.earlier_promise(address)), self._machine())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         if seen is None:

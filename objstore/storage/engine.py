@@ -20,6 +20,7 @@ from objstore.storage.layout import ObjectAddress
 from objstore.storage.overlooked import Overlooked
 from objstore.storage.pending import DeferredUpdate
 from objstore.storage.resolve import LiveSet
+from objstore.wire.promise import Unkept
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """Metadata key of the body's CRC32C, 8 hex digits: ours, written at every PUT, never shown outside."""
@@ -223,6 +224,9 @@ class Engine(Protocol):
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         """That write will not come."""
+
+    def unkept(self, address: ObjectAddress) -> list[Unkept]:
+        """Writes that were promised, and have neither come nor been withdrawn: the last one, and the latest before."""
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         """Set the object aside; where it went, None when it was gone. seen: data timestamp of what was found damaged;

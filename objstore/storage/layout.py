@@ -56,6 +56,9 @@ class DeviceLayout(NamedTuple):
     def promise(self, address: ObjectAddress) -> str:
         return f"{self.temporary(address.policy_index)}/promise-{address.hash_hex}"
 
+    def earlier_promise(self, address: ObjectAddress) -> str:
+        return f"{self.promise(address)}-earlier"
+
     def pending(self, policy_index: int) -> str:
         return f"{self.path}/{policy_directory('async_pending', policy_index)}"
 

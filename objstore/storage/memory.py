@@ -31,8 +31,9 @@ from objstore.storage.hashes import hash_parts
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.overlooked import Overlooked
 from objstore.storage.pending import DeferredUpdate
-from objstore.storage.promises import Admission, Machine, Promise, refuse_newer
+from objstore.storage.promises import Admission, Machine, Promise, refuse_newer, unkept
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
+from objstore.wire.promise import Unkept
 
 
 @dataclass(slots=True)
@@ -99,6 +100,7 @@ class MemoryEngine:
     directories: dict[_Place, _Directory] = field(default_factory=dict)
     quarantined: list[_Directory] = field(default_factory=list)
     promises: dict[_Place, Promise] = field(default_factory=dict)
+    earlier_promises: dict[_Place, Promise] = field(default_factory=dict)
     deferred: list[tuple[str, int, str, Timestamp, DeferredUpdate]] = field(default_factory=list)
     marks: list[MemoryMark] = field(default_factory=list)
 
@@ -181,12 +183,18 @@ class MemoryEngine:
         found = self.promises.get(_place(address))
         if found is not None and found.holds_off(machine):
             raise Promised(address.name, found.timestamp)
+        if found is not None and found.is_later_than(self.earlier_promises.get(_place(address))):
+            self.earlier_promises[_place(address)] = found
         self.promises[_place(address)] = Promise(timestamp, machine.now_s, machine.boot, live.names)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
-        found = self.promises.get(_place(address))
-        if found is not None and found.timestamp == timestamp:
-            del self.promises[_place(address)]
+        for promises in (self.promises, self.earlier_promises):
+            found = promises.get(_place(address))
+            if found is not None and found.timestamp == timestamp:
+                del promises[_place(address)]
+
+    def unkept(self, address: ObjectAddress) -> list[Unkept]:
+        return unkept(self.promises.get(_place(address)), self.earlier_promises.get(_place(address)), self._machine())
 
     def _admit(self, address: ObjectAddress, timestamp: Timestamp, is_promised: bool) -> None:
         found = self.promises.get(_place(address))

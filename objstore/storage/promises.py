@@ -1,12 +1,14 @@
 """Promises: how a write that depends on what is stored is kept apart from all others (proxy/compare.py).
 
     <device>/tmp[-N]/promise-<hash>     timestamp, seconds and run of the machine's clock, names in effect; by blanks
+    …/promise-<hash>-earlier            the latest whose write never came, once another has taken its place
 
 Whoever wants to write only as long as an object is as it was seen has its servers promise first: they take nothing that
 is dated before that write, and the write itself while the object has the same names in effect. Both are decided under
 the partition's lock, where files get their names. A promise is durable before it is told, so a restart forgets none. It
 ends with its write, or with time: first for that write, and a while later for all others, because the servers of one
-object have not promised at the same moment. What is left of one is a temporary like others (temporaries.py).
+object have not promised at the same moment. One whose write never came tells that another server may have that write
+(proxy/settlement.py), until it is withdrawn, or removed as other temporaries are (temporaries.py).
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.fs import Fs
 from objstore.storage.resolve import NOTHING, LiveSet, resolve
+from objstore.wire.promise import Unkept
 
 KEPT_S = 5.0
 """How long a write may take from the promise to its name."""
@@ -61,10 +64,19 @@ class Promise(NamedTuple):
         """Whether others have to wait. One from before the machine's last start is at least as old as that."""
         return machine.now_s - (self.given_s if machine.boot == self.boot else 0.0) < HELD_S
 
+    def is_later_than(self, other: Promise | None) -> bool:
+        return other is None or self.timestamp > other.timestamp
+
     def is_good(self, timestamp: Timestamp, live: LiveSet, machine: Machine) -> bool:
         """Whether the write with this timestamp may go on."""
         is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
         return is_in_time and self.timestamp == timestamp and self.names == live.names
+
+
+def unkept(last: Promise | None, earlier: Promise | None, machine: Machine) -> list[Unkept]:
+    """What is said of an object's two promises."""
+    found = [] if earlier is None else [Unkept(earlier.timestamp, False)]
+    return found if last is None else [*found, Unkept(last.timestamp, last.holds_off(machine))]
 
 
 class Admission(NamedTuple):

@@ -8,8 +8,9 @@ containers and accounts. Pure.
     < 200, the same Content-Type
     < 12 20                                                  those of which it has now all that the server has
 
-What is left takes longer than an answer may: the replicators are at it, and the question comes again. Servers of Swift,
-and older ones of ours, take it for another one, and answer without that Content-Type.
+What is left takes longer than an answer may, and the replicators are at it; or the server's own ring does not have the
+asker among the primaries yet. The question comes again. Servers of Swift, and older ones of ours, take it for another
+one, and answer without that Content-Type.
 """
 
 from __future__ import annotations

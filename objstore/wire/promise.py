@@ -16,23 +16,62 @@ X-Timestamp, and with this in its headers, or in the footers of a PUT:
     X-Backend-Objstore-Promised: yes
 
     412                                                   the object has changed since, or the write came too late
+
+Without X-Timestamp nothing is promised. The answer is that to TIMES (times.py); it names the writes that were promised
+and have neither come nor been withdrawn, as the 204 above does:
+
+    X-Objstore-Unkept: 1795232188.14071 1795232199.20000+     with +: it may still come
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from objstore.core.headers import is_true, title
 from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import CHANGED, WRITTEN
+from objstore.wire.request import POLICY_INDEX, TRANSACTION
 from objstore.wire.times import Times, timestamp_in
 
 PROMISE = "PROMISE"
 PROMISED = "x-backend-objstore-promised"
 _WITHDRAWN = "x-objstore-withdrawn"
+_UNKEPT = "x-objstore-unkept"
+_HELD = "+"
+_PLAIN = frozenset({"Host", title(POLICY_INDEX), title(TRANSACTION)})
 
 PROMISED_WRITE = (title(PROMISED), "yes")
+
+
+class Unkept(NamedTuple):
+    """A write that was promised here and has not come; another server may have it. is_held: it may still come."""
+
+    stamp: Timestamp
+    is_held: bool
+
+    @classmethod
+    def all_in(cls, headers: Mapping[str, str]) -> list[Unkept]:
+        """Of an answer."""
+        return [
+            cls(timestamp_in({_UNKEPT: word.removesuffix(_HELD)}, _UNKEPT), word.endswith(_HELD))
+            for word in headers.get(_UNKEPT, "").split()
+        ]
+
+    def is_open(self, copy: Times) -> bool:
+        """Whether that write would change such a copy."""
+        return self.stamp > copy.data and self.stamp != copy.touched
+
+
+def unkept_headers(unkept: Iterable[Unkept]) -> dict[str, str]:
+    text = " ".join(each.stamp.internal + _HELD * each.is_held for each in unkept)
+    return {_UNKEPT: text} if text else {}
+
+
+def plain_headers(headers: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Of those of any request about an object, the ones that PROMISE has, too."""
+    return [item for item in headers if item[0] in _PLAIN]
 
 
 def question(stamp: Timestamp, seen: Times) -> Sequence[tuple[str, str]]:

@@ -12,15 +12,18 @@ These are the headers that a GET or HEAD has, too, so that one reading serves al
 on a connection that all of his reads share (http/lines.py; PROTOCOL):
 
     0 /device/partition/account/container/object          policy and path
-    200 1795232188.14071 1795232180.00000                 status, then the values of the headers above
+    200 3,17,5 1795232188.14071 1795232180.00000          status, primaries (below; or -), the values of those headers
 
 A copy that may have lost what it acknowledged (runtime/votes.py) says so with any of these answers, and with those
 below. What it holds is true; that it holds no more means nothing:
 
     X-Objstore-Vote: no                                   by a line: 203 in place of 200, and 410 in place of 404
 
-An account or container server
-says what its database holds:
+A server that has a ring also says who the primaries are by it, here and in answers to writes (proxy/voters.py):
+
+    X-Backend-Objstore-Primaries: 3,17,5                  ids of devices
+
+An account or container server says what its database holds:
 
     TIMES /device/partition/account[/container]
     X-Backend-Objstore-Holder: 17                         a lease, as with HEAD (lease.py)
@@ -41,6 +44,7 @@ SPREAD has a server bring its copy to others of the ring, as replication does, a
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core.errors import InvalidTimestamp
@@ -50,12 +54,13 @@ from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.request import POLICY_INDEX
 
 TIMES, SPREAD = "TIMES", "SPREAD"
-PROTOCOL = "objstore-times"
+PROTOCOL = "objstore-times/2"
 TO = "x-objstore-to"
 DIGEST = "x-objstore-digest"
 WANTS_DIGEST = "x-backend-objstore-digest"
 VOTE = "x-objstore-vote"
 NO_VOTE = {VOTE: "no"}
+PRIMARIES = "x-backend-objstore-primaries"
 
 
 class Times(NamedTuple):
@@ -121,7 +126,6 @@ NO_DATABASE = Digest("", "")
 _POLICY = title(POLICY_INDEX)
 _ANSWERED = (CHANGED, WRITTEN)
 _WITHOUT_VOTE = {200: 203, 404: 410}
-"""A proxy that knows nothing of votes takes them for what they stand for."""
 _WITH_VOTE = {str(told): status for status, told in _WITHOUT_VOTE.items()}
 
 
@@ -136,15 +140,19 @@ def question_line(target: str, headers: Iterable[tuple[str, str]]) -> str:
 def answer_line(status: int, headers: Mapping[str, str]) -> str:
     if VOTE in headers:
         status = _WITHOUT_VOTE.get(status, status)
-    return " ".join([str(status), *[headers[name] for name in _ANSWERED if name in headers]])
+    dates = [headers[name] for name in _ANSWERED if name in headers]
+    return " ".join([str(status), headers.get(PRIMARIES, "-"), *dates])
 
 
 def parse_answer(line: str) -> tuple[int, dict[str, str]]:
     """(status, headers). Raises ValueError."""
     status, *values = line.split(" ")
-    if len(values) > len(_ANSWERED) or len(status) != 3:
+    if not 1 <= len(values) <= 1 + len(_ANSWERED) or len(status) != 3:
         raise ValueError(f"no answer to {TIMES}: {line[:80]!r}")
-    headers = dict(zip(_ANSWERED, values, strict=False))
+    primaries, *dates = values
+    headers = dict(zip(_ANSWERED, dates, strict=False))
+    if primaries != "-":
+        headers[PRIMARIES] = primaries
     if status in _WITH_VOTE:
         return _WITH_VOTE[status], headers | NO_VOTE
     return int(status), headers
@@ -153,6 +161,16 @@ def parse_answer(line: str) -> tuple[int, dict[str, str]]:
 def devices_in(text: str | None) -> list[int]:
     """The ids of X-Objstore-To; what is none is left out."""
     return [int(each) for each in (text or "").split(",") if each.isascii() and each.isdigit() and len(each) < 10]
+
+
+def naming(primaries: Iterable[int]) -> dict[str, str]:
+    """The header that names these devices as the primaries."""
+    return {PRIMARIES: ",".join(map(str, primaries))}
+
+
+@lru_cache(maxsize=4096)
+def primaries_in(text: str) -> frozenset[int]:
+    return frozenset(devices_in(text))
 
 
 def timestamp_in(headers: Mapping[str, str], name: str) -> Timestamp:

@@ -84,6 +84,8 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
                 print("\n".join(outcome["trace"]))
             if arguments.seed is not None:
                 print("\n".join([f"--- faults: {faults}", *outcome["problems"]]))
+            elif outcome["problems"]:
+                print(f"--faults {faults} --seed {seed} does not hold", flush=True)
             failed += bool(outcome["problems"])
             if failed >= arguments.failures:
                 break

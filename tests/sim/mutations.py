@@ -20,7 +20,7 @@ from objstore.object.passes import replicate
 from objstore.object.passes.deliver import Deliverer, Delivery
 from objstore.object.passes.unreported import UnreportedRows
 from objstore.object.update import ContainerUpdates
-from objstore.proxy import agreed_read, timestamps
+from objstore.proxy import agreed_read, quorum, timestamps, voters
 from objstore.proxy.quorum import WriteQuorum
 from objstore.replication import db_replicator
 from objstore.runtime.votes import Votes
@@ -176,6 +176,16 @@ def _a_vote_for_an_emptied_disk() -> None:
     Votes.has = lambda *_: True  # type: ignore[method-assign]
 
 
+def _a_quorum_less() -> None:
+    """A write is acknowledged when one primary has it."""
+    quorum.majority = lambda replica_count: 1
+
+
+def _old_rings_trusted() -> None:
+    """Whom a proxy takes for a primary is one."""
+    voters.PRIMARIES = "x-nothing"
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
@@ -183,6 +193,8 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "digests ignored": _digests_ignored,
     "promises forgotten": _promises_forgotten,
     "a vote for an emptied disk": _a_vote_for_an_emptied_disk,
+    "a quorum less": _a_quorum_less,
+    "old rings trusted": _old_rings_trusted,
     "no fsync": _no_fsync,
     "lost on the way": _lost_on_the_way,
     "early removal": _early_removal,

@@ -2,8 +2,8 @@
 judge.py says which answers cannot be.
 
 What each fault does follows from the seed alone, too, so that a seed with fewer faults asks the same. All faults that
-hurt a node hurt the same one: of each partition two of three primaries are always well. Only `in-turns` hurts others,
-too.
+hurt a node hurt the same one: of each partition two of three primaries are always well. Only `in-turns` and
+`left-behind` hurt others, too.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ FOUND = {
 """Seeds that found something, and what."""
 
 
-READS = {"none": "1..8", "busy": "1..8", "killed,clocks": "1..8", "frozen": "1..8", "in-turns": "1..8", "2": "1..8"}
+READS = dict.fromkeys(("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "2"), "1..8")
 """Faults with which no answer may miss an acknowledged write, and seeds."""
 PROMISE_CAUGHT_BY = {
     "one answer": "killed,clocks",
@@ -52,6 +52,8 @@ PROMISE_CAUGHT_BY = {
     "digests ignored": "killed",
     "promises forgotten": "none",
     "a vote for an emptied disk": "emptied,in-turns",
+    "a quorum less": "busy",
+    "old rings trusted": "left-behind",
 }
 """Mutations of what makes reads miss nothing, and the faults with which clients hear of it."""
 

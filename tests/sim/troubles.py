@@ -7,8 +7,8 @@ Each has a source of chance of its own: with fewer of them the rest strikes as b
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable
-from itertools import cycle
+from collections.abc import Callable, Sequence
+from itertools import cycle, product
 
 import eventlet
 
@@ -25,6 +25,7 @@ _RINGS_KNOWN_S = 6.0
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
 _BETWEEN_PASSES_S = 4.0
 _PASSES_TO_CATCH_UP = 4
+_PASSES_TO_MOVE, _BETWEEN_PASSES_TO_MOVE_S = 3, 21.0
 
 
 class Troubles:
@@ -33,12 +34,14 @@ class Troubles:
     def __init__(self, world: World, seed: int) -> None:
         self._world = world
         self._seed = seed
-        self._is_over = False
+        self._is_over = self._has_moved = False
         self.victim: Node = self._chance("victim").choice(world.nodes)
 
-    def begin(self, names: Iterable[str]) -> None:
+    def begin(self, names: Sequence[str]) -> None:
         """Those of TROUBLES, and the daemons, which are no trouble."""
         HOST.trace(f"{self.victim.name} will be {' and '.join(names) or 'fine'}")
+        if "left-behind" in names:
+            self._leave_behind()
         for name in names:
             eventlet.spawn(TROUBLES[name], self, self._chance(name))
         eventlet.spawn(self._run_daemons)
@@ -68,6 +71,26 @@ class Troubles:
             eventlet.sleep(1.0)
             if not self._is_over:
                 self.victim.run_pass(name)
+
+    def _weigh(self, weight: float) -> None:
+        """New rings, in which the victim's disks have that weight."""
+        for builder in self._world.builders.values():
+            for device in [each for each in builder.live_devices() if each.ip == self.victim.ip]:
+                builder.change_device(device.id, weight=weight)
+        self._world.rebalance()
+        self._has_moved = True
+
+    def _leave_behind(self) -> None:
+        """Before the clients begin, for it takes longer than they talk: until the new places have their votes."""
+        world = self._world
+        self._weigh(0.0)
+        others = [node for node in world.nodes if node is not self.victim]
+        for each in (*others, world.proxies[0]):
+            world.push_rings(each.name)
+        for _ in range(_PASSES_TO_MOVE):
+            eventlet.sleep(_BETWEEN_PASSES_TO_MOVE_S)
+            for node, name in product(others, REPLICATORS):
+                node.run_pass(name)
 
     def _last(self, chance: random.Random) -> None:
         eventlet.sleep(chance.choice(_LASTS_S))
@@ -157,13 +180,18 @@ class Troubles:
     def moved(self, chance: random.Random) -> None:
         """New rings, which take one replica of some partitions elsewhere; not everybody hears of them at once."""
         self._begin(chance)
-        world, weight = self._world, chance.choice((0.0, 30.0, 300.0))
-        for builder in world.builders.values():
-            for device in [each for each in builder.live_devices() if each.ip == self.victim.ip]:
-                builder.change_device(device.id, weight=weight)
-        world.rebalance()
-        for name in world.directories:
-            HOST.hub.schedule_plainly(chance.uniform(0, _RINGS_KNOWN_S), world.push_rings, name)
+        weight = chance.choice((0.0, 30.0, 300.0))
+        if not self._has_moved:  # A plan takes its next step when everybody has the rings of the last.
+            self._weigh(weight)
+        for name in self._world.directories:
+            HOST.hub.schedule_plainly(chance.uniform(0, _RINGS_KNOWN_S), self._world.push_rings, name)
+
+    def left_behind(self, chance: random.Random) -> None:
+        """The victim and one proxy have missed the rings that took all partitions from it (_leave_behind). Each proxy
+        is cut off from another node, so that their majorities would share nobody."""
+        others = chance.sample([node.name for node in self._world.nodes if node is not self.victim], 2)
+        self._begin(chance)
+        self._block(chance, set(zip((proxy.name for proxy in self._world.proxies), others, strict=True)))
 
     def clocks(self, chance: random.Random) -> None:
         """One proxy's clock is behind, from the beginning."""
@@ -182,6 +210,7 @@ TROUBLES: dict[str, Trouble] = {
     "emptied": Troubles.emptied,
     "in-turns": Troubles.in_turns,
     "moved": Troubles.moved,
+    "left-behind": Troubles.left_behind,
     "clocks": Troubles.clocks,
 }
 

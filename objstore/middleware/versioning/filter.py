@@ -8,7 +8,6 @@ versions do not lose that by an edit of a file. The switches keep anybody from a
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import cast
 
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
@@ -22,7 +21,7 @@ from objstore.http import environ as keys
 from objstore.http.access import denial
 from objstore.http.environ import Environ, InfoService, StartResponse, WSGIApp, client_path_of
 from objstore.http.request import Request
-from objstore.http.response import Response, page
+from objstore.http.response import page
 from objstore.http.status import HTTPStatus
 from objstore.http.subrequest import call
 from objstore.middleware.versioning.archive import with_guard
@@ -73,9 +72,12 @@ class VersionedWrites:
             if guarded is not environ:
                 # Whether a condition holds tells what is there: only who may write hears of it. It is asked before a
                 # body is taken, or anything is kept for the sake of this write.
-                refused = denial(Request(environ), info.write_acl, info) or guarded[keys.CONDITION]()
+                refused = denial(Request(environ), info.write_acl, info)
+                if refused is None and guarded[keys.CONDITION]() is not None:
+                    settling = with_guard(self._app, environ | {keys.SETTLES: True}, is_linked=_has_versions(info))
+                    refused = settling[keys.CONDITION]()
                 if refused is not None:
-                    return cast("Response", refused)(environ, start_response)
+                    return refused(environ, start_response)
                 environ = guarded
         if _has_versions(info):
             versions = self._s3_objects if is_s3 else self._objects

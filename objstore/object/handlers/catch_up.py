@@ -10,7 +10,6 @@ from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.device_source import DeviceSource
-from objstore.object.placement import Placement
 from objstore.peers.failure import NodeFailure
 from objstore.peers.replicate import ReplicateCalls
 from objstore.replication.in_band import InBandSender, Subject
@@ -29,13 +28,11 @@ class CatchUpHandler:
         self,
         context: ObjectContext,
         places: PartitionPlaces,
-        placement: Placement,
         calls: ReplicateCalls,
         sender: InBandSender,
     ) -> None:
         self._context = context
         self._places = places
-        self._placement = placement
         self._calls = calls
         self._sender = sender
 
@@ -46,12 +43,12 @@ class CatchUpHandler:
         target, partitions = catch_up.asked(request.header, request.body.read(catch_up.BYTES_MAX + 1))
         until_s = green.monotonic() + catch_up.ANSWER_S
         done = []
-        for node in self._placement.nodes(policy_index, [target]):
-            for partition in partitions:
-                if self._has_all(node, device, Subject(policy_index, str(partition))):
-                    done.append(partition)
-                if green.monotonic() > until_s:
-                    break
+        for partition in partitions:
+            node = self._context.placement.established_primary(policy_index, partition, target)
+            if node is not None and self._has_all(node, device, Subject(policy_index, str(partition))):
+                done.append(partition)
+            if green.monotonic() > until_s:
+                break
         return Response(HTTPStatus.OK, {"content-type": catch_up.CONTENT_TYPE}, catch_up.encode(done))
 
     def _has_all(self, node: Node, device: str, subject: Subject) -> bool:

@@ -34,7 +34,7 @@ class DeleteHandler:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)
-        own = self._context.told_with(address)
+        vote = self._context.vote(address)
         stored = self._context.engine.open(address)
         if not isinstance(stored, Absent):
             stored.close()
@@ -50,6 +50,7 @@ class DeleteHandler:
         is_gone = isinstance(stored, Absent) or (
             if_delete_at_s is None and stored.is_expired(self._context.clock.now())
         )
+        own = vote | self._context.primaries(address)
         return _answer(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.NO_CONTENT, stored, timestamp, {**told, **own})
 
     def _refusal(

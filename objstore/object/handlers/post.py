@@ -38,7 +38,7 @@ class PostHandler:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         delete_at_s = parse_delete_at(request, timestamp)
-        own = self._context.told_with(address)
+        own = self._context.vote(address) | self._context.primaries(address)
         stored = self._context.engine.open(address)
         if isinstance(stored, Absent):
             return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
@@ -62,7 +62,7 @@ class PostHandler:
             told = self._report(
                 request, path, address, stored, timestamp, content_type, typed_at, delete_at_s, replicas
             )
-        return _accepted(stored, content_type, {**told, **own})
+        return _accepted(stored, content_type, {**told, **own, **self._context.primaries(address)})
 
     def _write(
         self,

@@ -6,7 +6,9 @@ from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
-from objstore.wire.promise import is_withdrawn, seen_in
+from objstore.object.handlers.times import how_new
+from objstore.storage.layout import ObjectAddress
+from objstore.wire.promise import is_withdrawn, seen_in, unkept_headers
 
 
 class PromiseHandler:
@@ -19,9 +21,19 @@ class PromiseHandler:
         """Raises Conflict, BadRequest, UnknownPolicy, DeviceUnavailable."""
         context = self._context
         _, address = context.locate_for_change(request)
-        stamp, told = request.timestamp(), context.told_with(address)
+        if request.header("x-timestamp") is None:
+            return self._survey(address)
+        stamp, told = request.timestamp(), context.vote(address) | context.primaries(address)
         if is_withdrawn(request.header):
             context.threads.run_short(address.device, context.engine.withdraw, address, stamp)
         else:
             context.threads.run_short(address.device, context.engine.promise, address, stamp, *seen_in(request.header))
+            told |= unkept_headers(each for each in context.engine.unkept(address) if not each.is_held)
         return Response(HTTPStatus.NO_CONTENT, told)
+
+    def _survey(self, address: ObjectAddress) -> Response:
+        # First: a write gets its name before its promise goes, so that one of the two is found.
+        unkept = unkept_headers(self._context.engine.unkept(address))
+        response = how_new(self._context, address)
+        response.headers |= unkept
+        return response

@@ -76,7 +76,7 @@ class PutHandler:
         upload = self._parse(request)
         if upload is None:
             return plain(HTTPStatus.LENGTH_REQUIRED, "Missing Content-Length header")
-        own = self._context.told_with(upload.address)
+        vote = self._context.vote(upload.address)
         replaced = self._check_existing(request, upload)
         if isinstance(replaced, Response):
             return replaced
@@ -97,6 +97,7 @@ class PutHandler:
                     self._commit(request, body, upload.timestamp, headers, is_own)
                 size = body.intake.size
             told = self._report(request, upload, replaced.delete_at_s, headers, received.footers, size, replicas)
+        own = vote | self._context.primaries(upload.address)
         return plain(HTTPStatus.CREATED, headers={"etag": f'"{received.etag}"', **replaced.later, **told, **own})
 
     def _commit(

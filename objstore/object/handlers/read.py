@@ -40,7 +40,7 @@ class ReadHandler:
 
     def __call__(self, request: Request) -> Response:
         _, address = self._context.locate(request)
-        told = self._context.told_with(address)
+        told = self._context.vote(address) | self._context.primaries(address)
         stored = self._context.engine.open(address)
         if isinstance(stored, Absent):
             return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | told)

@@ -23,7 +23,6 @@ from objstore.http.request import Request
 from objstore.http.response import HTML, Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
-from objstore.object.placement import Placement
 from objstore.object.subrequests import LimitedBody, request_of
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.partitions import PartitionPlaces, is_partition
@@ -74,7 +73,6 @@ class SsyncHandler:
 
     context: ObjectContext
     places: PartitionPlaces
-    placement: Placement
     verbs: Mapping[str, Handler]
     _sessions: int = field(default=0, init=False)
 
@@ -230,7 +228,7 @@ class SsyncHandler:
             raise _Failed(HTTPStatus.INTERNAL_SERVER_ERROR, f"too many failures; first: {outcome.first}")
 
     def _fits(self, session: _Session, hash_hex: str) -> bool:
-        return self.placement.fits(session.policy_index, session.partition, hash_hex)
+        return self.context.placement.fits(session.policy_index, session.partition, hash_hex)
 
 
 def wanted_of(offer: Offer, live: LiveSet) -> Wanted | None:

@@ -13,7 +13,6 @@ from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.device_source import DeviceSource
-from objstore.object.placement import Placement
 from objstore.replication.in_band import InBandSender, Subject
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.partitions import PartitionPlaces
@@ -32,14 +31,14 @@ class TimesHandler:
         """Raises BadRequest, UnknownPolicy, DeviceUnavailable."""
         if request.header("upgrade") == PROTOCOL:
             return Response(HTTPStatus.SWITCHING_PROTOCOLS, {"upgrade": PROTOCOL}, LineAnswers(self._line))
-        return self._times(self._context.locate(request)[1])
+        return how_new(self._context, self._context.locate(request)[1])
 
     def _line(self, question: str) -> str:
         context = self._context
         try:
             policy, _, target = question.partition(" ")
             path = backend_path(unquote(target, "latin-1"), 5, 5)
-            response = self._times(context.address(path, context.policy_of(policy)))
+            response = how_new(context, context.address(path, context.policy_of(policy)))
         except Exception as error:  # The boundary of a question, as that of a request.
             status = status_of(error)
             if status is None:
@@ -47,26 +46,25 @@ class TimesHandler:
             return answer_line(status or HTTPStatus.INTERNAL_SERVER_ERROR, {})
         return answer_line(response.status, response.headers)
 
-    def _times(self, address: ObjectAddress) -> Response:
-        headers = dict(self._context.told_with(address))
-        live = self._context.engine.live(address)
-        if live.timestamp is not None:
-            headers[CHANGED] = live.timestamp.internal
-        if live.data is None:
-            return Response(HTTPStatus.NOT_FOUND, headers)
-        headers[WRITTEN] = live.data.timestamp.internal
-        return Response(HTTPStatus.OK, headers)
+
+def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
+    """The answer to TIMES."""
+    headers = context.vote(address) | context.primaries(address)
+    live = context.engine.live(address)
+    if live.timestamp is not None:
+        headers[CHANGED] = live.timestamp.internal
+    if live.data is None:
+        return Response(HTTPStatus.NOT_FOUND, headers)
+    headers[WRITTEN] = live.data.timestamp.internal
+    return Response(HTTPStatus.OK, headers)
 
 
 class SpreadHandler:
     """handler(request) → Response."""
 
-    def __init__(
-        self, context: ObjectContext, places: PartitionPlaces, placement: Placement, sender: InBandSender
-    ) -> None:
+    def __init__(self, context: ObjectContext, places: PartitionPlaces, sender: InBandSender) -> None:
         self._context = context
         self._places = places
-        self._placement = placement
         self._sender = sender
 
     def __call__(self, request: Request) -> Response:
@@ -85,7 +83,7 @@ class SpreadHandler:
                 context.engine, self._places, context.secrets, context.threads, address.device, subject
             )
             replica = Replica(address.hash_hex, times, live.names)
-            for node in self._placement.nodes(address.policy_index, targets):
+            for node in context.placement.nodes(address.policy_index, targets):
                 outcome = self._sender.synchronise(node, subject, [replica], source, is_urgent=True)
                 if outcome.failure is None:
                     level.append(str(node.id))

@@ -23,6 +23,7 @@ OPTIONAL_RESPONSE_HEADERS: Mapping[str, str] = {
     "x-trans-id": "echoed by some refusals only",
     "allow": "RFC 9110 wants it in every 405; the reference leaves it out there",
     "x-objstore-later": "tells our proxy of a later change that stays in effect; the reference ignores it",
+    "x-backend-objstore-primaries": "tells our proxy whose answers count; the reference hides it from clients",
     "x-objstore-listed": "tells our proxy which container servers have the row; the reference ignores it",
 }
 # Verbs of the recorded servers that ours do not have yet.

@@ -13,7 +13,7 @@ from tests.support.http import wait_until
 from tests.support.http_script import scripted_server
 from tests.support.rings import make_device
 
-CHANGED = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: objstore-times\r\n\r\n"
+CHANGED = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: objstore-times/2\r\n\r\n"
 BY_HTTP = b"HTTP/1.1 404 Not Found\r\nX-Backend-Timestamp: 0000000007.00000\r\nContent-Length: 0\r\n\r\n"
 
 
@@ -69,7 +69,7 @@ def test_many_ask_at_once_and_each_has_its_own_answer():
     def play(peer):
         while len(heard) < 3:
             heard.extend(peer.read_until(b"\n").splitlines())
-        peer.send(b"200 0000000001.00000 0000000001.00000\n404 0000000002.00000\n404\n")
+        peer.send(b"200 - 0000000001.00000 0000000001.00000\n404 - 0000000002.00000\n404 -\n")
         peer.read()
 
     with asked(play) as (server, ask):
@@ -79,7 +79,7 @@ def test_many_ask_at_once_and_each_has_its_own_answer():
 
 
 def test_what_is_too_long_for_a_line_goes_by_http_and_harms_nobody():
-    with asked(lambda peer: peer.read_until(b"\n") and peer.send(b"404\n")) as (_, ask):
+    with asked(lambda peer: peer.read_until(b"\n") and peer.send(b"404 -\n")) as (_, ask):
         waits = ask()
         assert answers(ask("x" * 20_000), waits) == [(404, "0000000007.00000"), (404, None)]
 
@@ -87,7 +87,7 @@ def test_what_is_too_long_for_a_line_goes_by_http_and_harms_nobody():
 BREAKS = {
     "closes": b"",
     "says what is no line": b"\xff\n",
-    "says more than it was asked": b"404\n404\n404\n",
+    "says more than it was asked": b"404 -\n404 -\n404 -\n",
 }
 
 
@@ -126,7 +126,7 @@ def test_who_has_waited_in_vain_waits_again():
 def test_an_answer_that_comes_late_is_nobody_elses():
     def play(peer):
         peer.read_until(b"a/c/next\n")
-        peer.send(b"404 0000000001.00000\n404 0000000002.00000\n")
+        peer.send(b"404 - 0000000001.00000\n404 - 0000000002.00000\n")
         peer.read()
 
     with asked(play) as (_, ask):
@@ -141,7 +141,7 @@ def test_who_was_silent_is_asked_on_another_connection(monkeypatch):
     def play(peer):
         peer.read_until(b"a/c/waits\n")
         is_over.wait()
-        peer.send(b"404\n404 0000000003.00000\n")
+        peer.send(b"404 -\n404 - 0000000003.00000\n")
         assert peer.read() == b""
 
     with asked(play) as (_, ask):

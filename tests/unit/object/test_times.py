@@ -72,12 +72,12 @@ def test_a_question_that_fails_unexpectedly_is_logged_and_the_next_is_answered(n
     lines = lines_of(node)
     with monkeypatch.context() as patched, caplog.at_level(logging.ERROR):
         patched.setattr(DiskEngine, "live", None)
-        assert lines.respond(f"0 {KEPT}\n".encode()) == b"500\n"
+        assert lines.respond(f"0 {KEPT}\n".encode()) == b"500 -\n"
     assert KEPT in caplog.text
-    assert lines.respond(f"0 {GONE}\n".encode()) == b"404 1795238402.00000\n"
+    assert lines.respond(f"0 {GONE}\n".encode()) == b"404 - 1795238402.00000\n"
 
 
-@pytest.mark.parametrize("line", ["", "what", "200 1 2 3", "2000", "20x"])
+@pytest.mark.parametrize("line", ["", "what", "200", "200 - 1 2 3", "2000 -", "20x -"])
 def test_what_is_no_answer(line):
     with pytest.raises(ValueError):
         parse_answer(line)

@@ -23,7 +23,7 @@ PAST, FUTURE = "Mon, 01 Jan 1990 00:00:00 GMT", "Fri, 01 Jan 2100 00:00:00 GMT"
 @pytest.fixture(scope="module", params=["strong", "available"])
 def nodes(request, tmp_path_factory):
     directory = tmp_path_factory.mktemp("compare")
-    with StorageNodes(directory, nodes=4, consistency=request.param, **FAST) as running:
+    with StorageNodes(directory, nodes=4, consistency=request.param) as running:
         yield running
 
 

@@ -1,0 +1,123 @@
+"""Whose answers count; and a proxy that still goes by the rings before, over real storage servers."""
+
+import shutil
+from array import array
+
+import pytest
+
+from objstore.proxy.app import app_factory
+from objstore.proxy.voters import Voters
+from objstore.ring.fileformat import load, save
+from objstore.ring.model import HASH_BITS, Node, Ring, RingHeader
+from objstore.wire.times import NO_VOTE, naming
+from tests.support.rings import make_device
+from tests.support.storage_nodes import KINDS, PART_POWER, ProxyClient, StorageNodes
+
+CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
+A, B, C, D = range(4)
+BEFORE, AFTER = (A, B, C), (A, B, D)
+
+
+@pytest.mark.parametrize(
+    ("answers", "expected"),
+    [
+        ({A: {}, C: {}}, {A, C}),
+        ({A: naming(BEFORE), C: naming(BEFORE)}, {A, C}),
+        ({A: NO_VOTE, C: {}}, {C}),
+        ({A: naming(AFTER), C: naming(BEFORE)}, {A}),
+        ({A: naming(BEFORE), C: naming(AFTER)}, {A}),
+        ({A: naming(AFTER) | NO_VOTE, B: {}, C: {}}, {B}),
+    ],
+    ids=["no rings", "one ring", "lost", "left out by another", "by itself", "by one without a vote"],
+)
+@pytest.mark.parametrize("order", [1, -1])
+def test_who_has_a_vote(answers, expected, order):
+    voters = Voters()
+    for number, headers in list(answers.items())[::order]:
+        voters.hear(Node(make_device(number), index=number), headers)
+    assert voters.indexes == expected
+
+
+def assign(directory, primaries):
+    for kind in KINDS:
+        rows = [array("H", [device] * (1 << PART_POWER)) for device in primaries]
+        path = directory / f"{kind}.ring.gz"
+        save(Ring(RingHeader(HASH_BITS - PART_POWER), rows, load(path).devices), path)
+
+
+def restart(nodes, numbers):
+    for number in numbers:
+        nodes.stop(number)
+        nodes.start(number)
+
+
+@pytest.fixture
+def nodes(tmp_path):
+    with StorageNodes(tmp_path, nodes=4, consistency="strong", error_suppression_limit="1000") as running:
+        yield running
+
+
+@pytest.fixture
+def late(nodes):
+    """A proxy that has not heard that D has taken the place of C; nor has C."""
+    own = nodes.directory / "late"
+    assign(nodes.directory, BEFORE)
+    shutil.copytree(nodes.directory, own, ignore=shutil.ignore_patterns("node*"))
+    restart(nodes, BEFORE)
+    nodes.proxy().put(CONTAINER)
+    nodes.proxy().put(PATH, body=b"old")
+    assign(nodes.directory, AFTER)
+    shutil.copytree(nodes.device_root(C) / f"sd{C}", nodes.device_root(D) / f"sd{D}", dirs_exist_ok=True)
+    restart(nodes, AFTER)
+    return ProxyClient(app_factory({"swift_dir": str(own)}, **nodes.proxy_settings))
+
+
+def away(nodes, number, kinds=("object", "container")):
+    nodes.refuses = lambda kind, node, environ: node == number and kind in kinds
+
+
+def test_it_misses_nothing_that_others_write(nodes, late):
+    away(nodes, B)
+    assert nodes.proxy().put(PATH, body=b"newer").status == 201
+    away(nodes, A, ["object"])
+    assert late.get(PATH).status == 503
+    away(nodes, A, ["container"])
+    assert late.get(CONTAINER).status == 503
+    away(nodes, None)
+    assert {late.get(PATH).body for _ in range(6)} == {b"newer"}
+    assert {late.get(CONTAINER).headers["x-container-bytes-used"] for _ in range(6)} == {"5"}
+
+
+@pytest.mark.parametrize(
+    ("method", "headers", "body"),
+    [
+        ("PUT", {}, b"a"),
+        ("PUT", {}, b"a" * 100_000),
+        ("PUT", {"If-Match": "*"}, b"a"),
+        ("POST", {}, b""),
+        ("DELETE", {}, b""),
+    ],
+    ids=["small", "large", "conditional", "POST", "DELETE"],
+)
+@pytest.mark.parametrize(("gone", "hundreds"), [(B, 5), (C, 2)], ids=["one who stays", "who has left"])
+def test_it_acknowledges_what_others_will_find(nodes, late, method, headers, body, gone, hundreds):
+    away(nodes, gone, ["object"])
+    assert late.request(method, PATH, headers, body).status // 100 == hundreds
+
+
+@pytest.mark.parametrize(("gone", "status"), [(B, 503), (C, 201)], ids=["one who stays", "who has left"])
+def test_it_acknowledges_rows_that_others_will_list(nodes, late, gone, status):
+    nodes.refuses = lambda kind, node, environ: (
+        (kind, node) == ("container", gone) and environ["REQUEST_METHOD"] in ("PUT", "UPDATE")
+    )
+    assert late.put(PATH, body=b"a").status == status
+
+
+@pytest.mark.parametrize(("consistency", "headers"), [("strong", {}), ("available", {"If-None-Match": "*"})])
+@pytest.mark.parametrize("size", [1, 100_000])
+def test_write_affinity_keeps_no_write_from_those_who_vote(tmp_path, consistency, headers, size):
+    with StorageNodes(tmp_path, nodes=6, consistency=consistency) as nodes:
+        assign(nodes.directory, BEFORE)
+        restart(nodes, range(6))
+        nodes.proxy().put(CONTAINER)
+        assert nodes.proxy(write_affinity="r1z4, r1z5, r1z6").put(PATH, headers, body=b"a" * size).status == 201
