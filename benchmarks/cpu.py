@@ -1,8 +1,9 @@
-"""User plus system CPU time of running processes, from /proc/<pid>/stat."""
+"""User plus system CPU time of running processes."""
 
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -10,14 +11,14 @@ _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
 def cpu_s(pid: int) -> float:
-    """CPU seconds a process has used so far, all its threads together. FileNotFoundError when it is gone."""
-    # The second field is the name in parentheses, which may hold blanks: count from the last parenthesis.
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS_PER_S
+    """CPU seconds a process has used so far, all its threads together. OSError when it is gone."""
+    # The clock that clock_getcpuclockid(3) gives on Linux. /proc counts in steps of 10 ms, too coarse for a short run.
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def cpu_with_children_s(pid: int) -> float:
     """As cpu_s, with what its children used that have ended."""
+    # The second field is the name in parentheses, which may hold blanks: count from the last parenthesis.
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return sum(map(int, fields[11:15])) / _TICKS_PER_S
 

@@ -7,7 +7,7 @@
     python -m benchmarks.idle --json
 
 PSS counts a page that N processes share as 1/N of a page for each (/proc/PID/smaps_rollup); CPU is user plus system
-time (/proc/PID/stat) over the wall time of the measurement. Budgets: 700 MB and 3 % of one core, for all together, with
+time over the wall time of the measurement. Budgets: 700 MB and 3 % of one core, for all together, with
 daemons, empty or full. Of a full one an object's and a container's directory are removed from a disk afterwards, which
 must be back after a minute.
 """
@@ -24,6 +24,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from benchmarks.cpu import cpu_s
 from benchmarks.fill import Contents, fill
 from objstore.cluster.directory import DEVICE, ClusterDirectory
 from objstore.daemon import recon
@@ -32,7 +33,6 @@ from objstore.runtime import control
 BUDGET_MB = 700
 BUDGET_PERCENT = 3.0
 BUDGET_BACK_S = 60.0
-_TICKS = os.sysconf("SC_CLK_TCK")
 # The first seconds belong to the start: pools open, caches fill, daemons make their first pass.
 _SETTLE_S = 12.0
 _SETTLE_MAX_S = 3600.0
@@ -45,11 +45,6 @@ def pss_mb(pid: int) -> float:
         if line.startswith("Pss:"):
             return int(line.split()[1]) / 1024
     raise RuntimeError(f"no Pss of process {pid}")
-
-
-def cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS
 
 
 def measure(directory: Path, seconds: float) -> list[dict[str, object]]:

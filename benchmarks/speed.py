@@ -2,16 +2,23 @@
 
     python -m benchmarks.speed [--only get-4k,put-64m] [--json] [--dir DIR] [--profile OUT]
 
-Starts the servers of a cluster of its own (objstore up --no-daemons, four nodes, three replicas, fsync on) in a
-temporary directory, and loads them from client processes whose CPU is not counted. Every figure is the median of three
-runs after one warm-up run of the same size. CPU is user plus system time of all server processes, by role. With
---daemons the replicators, auditors and the like run as well, and look at everything that the load has just changed.
+Starts the servers of two clusters, a strong and an available one (objstore up --no-daemons, four nodes, three replicas,
+fsync on) in a temporary directory, and loads them in turns from client processes whose CPU is not counted. Every figure
+is the median of several runs after one warm-up run of the same size. CPU is user plus system time of all server
+processes, by role. With --daemons the replicators, auditors and the like run as well, and look at everything that the
+load has just changed.
+
+Wanted of the strong one, beside the other: GET and HEAD at most 1.25 times as dear, PUT and DELETE of small objects
+1.10, all else what cannot be told from noise. A page during writes, and a PUT with a condition, take at most twice as
+long as without.
 """
 
 from __future__ import annotations
 
 import argparse
+import itertools
 import json
+import multiprocessing
 import shutil
 import statistics
 import subprocess
@@ -19,15 +26,15 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import TextIO
+from typing import NamedTuple, TextIO
 
 from benchmarks.cpu import by_role
-from benchmarks.load import MIB, Large, LoadError, Outcome, Small, connect, run
+from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
 from tests.support.cluster import Cluster, Login, like_a_newcomers
 
-RUNS = 3
 CONNECTIONS = 16
 BODY_4K = bytes(range(256)) * 16
 LISTING_ROWS = 10_000
@@ -69,6 +76,36 @@ class Bench:
     load: Callable[[int], Small | Large]
     before: Callable[[int], None] = lambda number: None
     after: Callable[[int], None] = lambda number: None
+
+
+class Result(NamedTuple):
+    """ratio: of their CPU time; the median of those of single turns."""
+
+    bench: Bench
+    strong: Figures
+    available: Figures
+    ratio: float
+
+
+class Writer:
+    """A client that puts one object after the other, between start() and stop()."""
+
+    def __init__(self, put: Callable[[str], object]) -> None:
+        self._put = put
+        self._process: multiprocessing.process.BaseProcess | None = None
+
+    def start(self, number: int) -> None:
+        self._process = multiprocessing.get_context("fork").Process(target=self._write, args=(number,), daemon=True)
+        self._process.start()
+
+    def stop(self, number: int) -> None:
+        assert self._process is not None
+        self._process.kill()
+        self._process.join()
+
+    def _write(self, number: int) -> None:
+        for index in itertools.count():
+            self._put(f"written{number}/{index:06d}")
 
 
 class Site:
@@ -138,6 +175,12 @@ class Site:
         def listing(number: int) -> None:
             self._ensure("listing", self._small("PUT", self._names("row", LISTING_ROWS), b"", "listing"))
 
+        writer = Writer(lambda name: self._cluster.ask("PUT", f"{self._login.path}/listing/{name}", self._token))
+
+        def written_listing(number: int) -> None:
+            listing(number)
+            writer.start(number)
+
         def read(method: str) -> Callable[[int], Small]:
             return lambda number: self._small(method, [working_set[i % 1000] for i in range(reads)])
 
@@ -155,6 +198,8 @@ class Site:
             Bench("delete", "DELETE", Budget(2.5, 500, "op"), 1,
                   lambda number: self._small("DELETE", self._names(f"doomed{number}", writes)), doomed),
             Bench("listing", "JSON listing, page of 10,000", Budget(60, None, "op"), 1, page, listing),
+            Bench("busy-listing", "that page during writes, with their CPU", Budget(120, None, "op"), 1, page,
+                  written_listing, writer.stop),
             *self._transfers("64m", 64, self._count(16), self._large_connections),
             *self._transfers("1g", 1024, 1, 1),
         ]  # fmt: skip
@@ -190,16 +235,16 @@ def once(bench: Bench, site: Site, number: int) -> Figures:
     return _figures(bench, outcome, {role: after[role] - before[role] for role in pids})
 
 
-def measure(bench: Bench, site: Site, tell: Callable[[str], None]) -> Figures:
-    """The median of RUNS runs after a warm-up run of the same size."""
-    figures = []
-    for number in range(RUNS + 1):
-        found = once(bench, site, number)
-        name = f"run {number}" if number else "warm-up"
-        tell(f"  {bench.title}: {name}: {found.total_cpu_ms:.3f} CPU-ms/{bench.budget.unit}, {found.rate:.0f}/s")
-        if number:
-            figures.append(found)
-    return _median(figures)
+def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int) -> Result:
+    """The same bench on the strong and the available site, after a warm-up; who is first changes with every run."""
+    found: tuple[list[Figures], list[Figures]] = [], []
+    for number in range(runs + 1):
+        for index in (0, 1) if number % 2 else (1, 0):
+            figures = once(benches[index], sites[index], number)
+            if number:
+                found[index].append(figures)
+    ratio = statistics.median(one.total_cpu_ms / other.total_cpu_ms for one, other in zip(*found, strict=True))
+    return Result(benches[0], _median(found[0]), _median(found[1]), ratio)
 
 
 def _figures(bench: Bench, outcome: Outcome, used_s: Mapping[str, float]) -> Figures:
@@ -227,12 +272,13 @@ def _median(figures: Sequence[Figures]) -> Figures:
     )
 
 
-def table(results: Sequence[tuple[Bench, Figures]]) -> str:
+def table(results: Sequence[Result]) -> str:
     lines = [
-        "| operation | CPU-ms | budget | by role | rate | budget | p50 ms | p95 ms | p99 ms |",
-        "|---|" + "---|" * 8,
+        "| operation | strong: CPU-ms | budget | by role | rate | budget | p50 ms | p95 ms | p99 ms "
+        "| available: CPU-ms | p50 ms | strong to available |",
+        "|---|" + "---|" * 11,
     ]
-    for bench, found in results:
+    for bench, found, available, ratio in results:
         budget = bench.budget
         roles = ", ".join(
             f"{role} {value:.3f}"
@@ -245,7 +291,8 @@ def table(results: Sequence[tuple[Bench, Figures]]) -> str:
         lines.append(
             f"| {bench.title} | {found.total_cpu_ms:.3f}{unit} | {budget.cpu_ms} "
             f"{_verdict(found.total_cpu_ms <= budget.cpu_ms)} | {roles} | {found.rate:.0f}{rate_unit} | {rate} "
-            f"| {found.p50_ms:.1f} | {found.p95_ms:.1f} | {found.p99_ms:.1f} |"
+            f"| {found.p50_ms:.1f} | {found.p95_ms:.1f} | {found.p99_ms:.1f} "
+            f"| {available.total_cpu_ms:.3f}{unit} | {available.p50_ms:.1f} | {ratio:.2f} |"
         )
     return "\n".join(lines)
 
@@ -254,12 +301,12 @@ def _verdict(is_kept: bool) -> str:
     return "ok" if is_kept else "MISSED"
 
 
-def as_json(results: Sequence[tuple[Bench, Figures]]) -> str:
+def as_json(results: Sequence[Result]) -> str:
     return json.dumps(
         [
             {"name": bench.name, "title": bench.title, "budget": asdict(bench.budget), **asdict(found),
-             "total_cpu_ms": found.total_cpu_ms}
-            for bench, found in results
+             "total_cpu_ms": found.total_cpu_ms, "available": asdict(available), "ratio": ratio}
+            for bench, found, available, ratio in results
         ],
         indent=1,
     )  # fmt: skip
@@ -291,6 +338,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.speed", description="Speed budgets of a whole cluster.")
     parser.add_argument("--only", default="", help="comma-separated: get-4k,head,put-4k,delete,listing,get-64m,…")
     parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run (default 1)")
+    parser.add_argument("--runs", type=int, default=3, help="after the warm-up (default 3)")
     parser.add_argument("--large-connections", type=int, default=2, help="connections for 64 MiB objects (default 2)")
     parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made (a real disk)")
     parser.add_argument("--options", default="", help="flags for objstore init, such as '--proxy-workers 2'")
@@ -306,21 +354,21 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
         print(text, file=stderr, flush=True)
 
     try:
-        cluster = like_a_newcomers(folder / "cluster", *options.options.split())
-        try:
-            cluster.start(*(() if options.daemons else ("--no-daemons",)))
-            site = Site(cluster, cluster.login(), options.scale, options.large_connections)
-            connect(cluster.address).close()
-            profile = Profile(options.profile, site.pids(), ("proxy", "object")) if options.profile else None
+        with ExitStack() as stack:
+            sites = []
+            for choice in ("strong", "available"):
+                cluster = like_a_newcomers(folder / choice, *options.options.split())
+                stack.callback(cluster.close)
+                cluster.configure_cluster("objstore", "consistency", choice)
+                cluster.start(*(() if options.daemons else ("--no-daemons",)))
+                sites.append(Site(cluster, cluster.login(), options.scale, options.large_connections))
+            if options.profile:
+                stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object")).stop)
             results = []
-            for bench in site.benches():
-                if wanted and bench.name not in wanted:
-                    continue
-                results.append((bench, measure(bench, site, tell)))
-            if profile:
-                profile.stop()
-        finally:
-            cluster.close()
+            for benches in zip(*(site.benches() for site in sites), strict=True):
+                if not wanted or benches[0].name in wanted:
+                    tell(f"  {benches[0].title}")
+                    results.append(measure(benches, sites, options.runs))
     except (AssertionError, LoadError) as error:
         tell(f"speed: {error}")
         return 1
