@@ -10,6 +10,7 @@ from typing import Any
 from objstore.admin.machines import Answers, ask_others
 from objstore.admin.node_report import node_report, shown_reason
 from objstore.admin.rings import Rings
+from objstore.cluster.consistency import consistency
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.members import NODES_MAX
 from objstore.cluster.status_facts import copies_left
@@ -36,8 +37,8 @@ class _Told:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """`verdict`, `reasons`, `nodes`. A node that does not answer has the state "silent" and says why in `problem`.
-    Blocks for ANSWER_S longer than node_report() at most. Raises control.NotRunning."""
+    """`verdict`, `reasons`, `consistency`, `nodes`. A node that does not answer has the state "silent" and says why in
+    `problem`. Blocks for ANSWER_S longer than node_report() at most. Raises control.NotRunning."""
     here = node_report(directory)
     others: Answers[Fields] = Answers()
     with contextlib.suppress(DomainError):  # Why nobody knows the others is among the reasons.
@@ -68,6 +69,7 @@ def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: A
     return {
         "verdict": verdict(told.reason for told in found).value,
         "reasons": [_shown(told) for told in found],
+        "consistency": consistency(directory, [told.reason for told in found]),
         "nodes": sorted([*nodes, *silent], key=lambda node: (len(node["name"]), node["name"])),
     }
 

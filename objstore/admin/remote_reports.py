@@ -31,13 +31,15 @@ def remote_ring_status(console: Console) -> dict[str, Any]:
 
 
 def remote_node_status(console: Console) -> dict[str, Any]:
-    """As Status.to_json(), of the console's own directory."""
+    """As status_json(), of the console's own directory."""
     return console.ask(Fields.plain, "GET", "processes")
 
 
 def remote_cluster_report(console: Console) -> dict[str, Any]:
     """As cluster_report()."""
-    return console.ask(lambda answer: {name: answer.plain()[name] for name in _REPORTED}, "GET", "cluster")
+    return console.ask(
+        lambda answer: {name: value for name, value in answer.plain().items() if name in _REPORTED}, "GET", "cluster"
+    )
 
 
 def remote_day(console: Console, step: int) -> tuple[list[dict[str, Any]], list[str]]:
@@ -49,4 +51,4 @@ def remote_day(console: Console, step: int) -> tuple[list[dict[str, Any]], list[
     return console.ask(read, "GET", "requests", str(step))
 
 
-_REPORTED = ("verdict", "reasons", "nodes")
+_REPORTED = ("verdict", "reasons", "consistency", "nodes")

@@ -17,7 +17,7 @@ from objstore.cli.place import add_cluster, ask_supervisor, existing
 from objstore.cli.recon_numbers import bytes_shown
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.status import cluster_status
+from objstore.cluster.status import status_json
 from objstore.cluster.verdict import Reason, Verdict
 from objstore.daemon.pass_ import FAILURES
 
@@ -65,7 +65,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Where a cluster says how it is. node(): Status.to_json() of one directory. cluster(): cluster_report(). day():
+    """Where a cluster says how it is. node(): status_json() of one directory. cluster(): cluster_report(). day():
     the last 24 hours of requests by the hour, and sentences about whose are missing. All raise CommandError."""
 
     node: Callable[[], Mapping[str, Any]]
@@ -95,7 +95,7 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Sourc
 
 
 def _node(directory: ClusterDirectory) -> Mapping[str, Any]:
-    return cluster_status(directory, ask_supervisor(directory, {"do": "status"})).to_json()
+    return status_json(directory, ask_supervisor(directory, {"do": "status"}))
 
 
 def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
@@ -182,7 +182,7 @@ def look(node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: boo
         for line in table([shown(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
             terminal.say(line)
     terminal.say()
-    for line in verdict_lines(worst, reasons_of(status)):
+    for line in (*_consistency_lines(status), *verdict_lines(worst, reasons_of(status))):
         terminal.say(line)
     return EXIT_CODES[worst]
 
@@ -199,7 +199,7 @@ def look_at_all(
     for line in table([_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]], _DRIVE_COLUMNS):
         terminal.say(line)
     terminal.say()
-    for line in verdict_lines(worst, reasons_of(found)):
+    for line in (*_consistency_lines(found), *verdict_lines(worst, reasons_of(found))):
         terminal.say(line)
     return EXIT_CODES[worst]
 
@@ -207,6 +207,12 @@ def look_at_all(
 def reasons_of(found: Mapping[str, Any]) -> list[Reason]:
     """Those of a JSON value."""
     return [Reason(Verdict(each["severity"]), each["what"], each["node"], each["text"]) for each in found["reasons"]]
+
+
+def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
+    """None of a console whose release does not say."""
+    said = found.get("consistency", ())
+    return [f"  {text}" if index else f"consistency is {text}" for index, text in enumerate(said)]
 
 
 def verdict_lines(worst: Verdict, found: Sequence[Reason]) -> list[str]:

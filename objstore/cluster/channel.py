@@ -10,7 +10,7 @@ import socket
 import ssl
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from objstore.cluster.certificate import client_context, is_pinned
 from objstore.core.errors import DomainError
@@ -48,6 +48,7 @@ class Answer:
     status: int
     body: bytes
     local_ip: str
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 def exchange(
@@ -111,7 +112,7 @@ def answer_on(sock: socket.socket, peer: object, deadline: float, most: int) -> 
     while size < head.length:
         pieces.append(_received(sock, peer, deadline))
         size += len(pieces[-1])
-    return Answer(head.status, b"".join(pieces)[: head.length], str(sock.getsockname()[0]))
+    return Answer(head.status, b"".join(pieces)[: head.length], str(sock.getsockname()[0]), head.headers)
 
 
 def _received(sock: socket.socket, peer: object, deadline: float) -> bytes:

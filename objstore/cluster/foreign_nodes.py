@@ -17,7 +17,7 @@ from collections.abc import Set as AbstractSet
 from functools import partial
 from pathlib import Path
 
-from objstore.cluster.channel import ChannelError, answer_on
+from objstore.cluster.channel import Answer, ChannelError, answer_on
 from objstore.cluster.distribution import AT_ONCE, AtOnce
 from objstore.cluster.ring_manifest import RING_SUFFIX
 from objstore.http.head import HeadError, head_bytes
@@ -95,15 +95,21 @@ def _has_others(said: Digests | None, wanted: Digests) -> bool:
 
 def ring_digests(address: Address, timeout_s: float = ASK_S) -> Digests | None:
     """What a storage server says of its rings; None when it does not say. Blocks for timeout_s at most."""
+    answer = ask_server(address, "GET /recon/ringmd5", timeout_s)
+    return None if answer is None else parsed(answer.body)
+
+
+def ask_server(address: Address, request: str, timeout_s: float) -> Answer | None:
+    """request: method and path. None unless the answer is 200. Blocks for timeout_s at most."""
     deadline = time.monotonic() + timeout_s
     headers = [("Host", shown(address)), ("Connection", "close"), ("Content-Length", "0")]
     try:
         with socket.create_connection(address, timeout_s) as sock:
-            sock.sendall(head_bytes("GET /recon/ringmd5 HTTP/1.1", headers))
+            sock.sendall(head_bytes(f"{request} HTTP/1.1", headers))
             answer = answer_on(sock, shown(address), deadline, _ANSWER_MAX)
     except (OSError, ChannelError, HeadError):
         return None
-    return parsed(answer.body) if answer.status == HTTPStatus.OK else None
+    return answer if answer.status == HTTPStatus.OK else None
 
 
 def parsed(body: bytes) -> Digests | None:

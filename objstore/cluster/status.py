@@ -9,6 +9,7 @@ import time
 from dataclasses import asdict, dataclass
 from typing import Any
 
+from objstore.cluster.consistency import consistency
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.servers import recon_directories
 from objstore.cluster.status_facts import gather
@@ -47,6 +48,12 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
     daemons = daemon_rows(directory)
     facts = gather(directory, supervisor["processes"], daemons)
     return Status(supervisor, daemons, facts, reasons(facts, time.time()))
+
+
+def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
+    """Status.to_json(), and `consistency`, for which other machines are asked."""
+    status = cluster_status(directory, supervisor)
+    return {**status.to_json(), "consistency": consistency(directory, status.reasons)}
 
 
 def daemon_rows(directory: ClusterDirectory) -> list[dict[str, Any]]:

@@ -14,7 +14,7 @@ from objstore.admin.ring_facts import ring_status, shares, steps_text
 from objstore.admin.rings import Rings
 from objstore.admin.supervisor import ask_supervisor
 from objstore.cluster.client import is_of_several
-from objstore.cluster.status import cluster_status
+from objstore.cluster.status import status_json
 from objstore.cluster.strict_json import BadFields
 from objstore.config.errors import ConfigError
 from objstore.console.asked import Asked, Refused
@@ -57,7 +57,7 @@ def rings(asked: Asked) -> Mapping[str, Any]:
 
 def processes(asked: Asked) -> Mapping[str, Any]:
     """Of the console's own directory: what `objstore status DIR --json` says."""
-    return cluster_status(asked.directory, ask_supervisor(asked.directory, {"do": "status"})).to_json()
+    return status_json(asked.directory, ask_supervisor(asked.directory, {"do": "status"}))
 
 
 def requests(asked: Asked) -> Mapping[str, Any]:

@@ -14,6 +14,7 @@ from objstore.http.errors import error_response
 from objstore.http.request import Request
 from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
+from objstore.wire.times import CONSISTENCY, STRONG, TIMES
 
 Handler = Callable[[Request], Response]
 
@@ -65,4 +66,5 @@ class BackendApp:
             return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; the server's log says more")
 
     def _options(self, request: Request) -> Response:
-        return plain(HTTPStatus.OK, headers={"allow": self._allow, "server": self._server})
+        own = {CONSISTENCY: STRONG} if TIMES in self._handlers else {}
+        return plain(HTTPStatus.OK, headers={"allow": self._allow, "server": self._server, **own})

@@ -67,9 +67,13 @@ from objstore.proxy.unserved import Unserved
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import generations
 from objstore.runtime.clock import SystemClock
+from objstore.wire.times import AVAILABLE, CONSISTENCY
 
 Handler = Callable[[Request, ClientPath], Response]
 _CONSTRAINT = "text/plain"
+_UNPROMISED = "objstore.unpromised"
+"""A set that all requests made for one client's share: the header of an answer that promises nothing, once there is
+one. Absent where everything is strong."""
 
 
 class ProxyApp:
@@ -143,6 +147,7 @@ class ProxyApp:
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
         collector = self._collector if self._collects else None
         for_accounts = Rules.of(self._cors, {})
+        is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
         def enter(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
             environ[INFO] = infos
@@ -155,6 +160,8 @@ class ProxyApp:
                     environ[SCRIPTS] = for_accounts
                 if environ["REQUEST_METHOD"] != "OPTIONS":
                     start_response = self._for_scripts(environ, start_response)
+            if not is_strong:
+                start_response = _saying_consistency(environ, start_response)
             body: Iterable[bytes] = pipeline(environ, start_response)
             return body
 
@@ -225,9 +232,18 @@ class ProxyApp:
         if request.method == "OPTIONS":
             return self._cors_rules(environ, path).preflight(request, METHODS)
         response = self._handled(request, path, handlers)
+        if _UNPROMISED in environ and not self._is_strong(environ, path):
+            environ[_UNPROMISED].add((title(CONSISTENCY), AVAILABLE))
         if "HTTP_ORIGIN" in environ:
             self._cors_rules(environ, path).decorate(environ["HTTP_ORIGIN"], response.headers)
         return response
+
+    def _is_strong(self, environ: Environ, path: ClientPath) -> bool:
+        by_policy = self._services.policy_settings
+        if not (by_policy and path.account and path.container and path.obj):
+            return self._settings.is_strong
+        info = self.infos.container(environ, path.account, path.container)
+        return by_policy.get(info.policy_index, self._settings).is_strong
 
     def _cors_rules(self, environ: Environ, path: ClientPath) -> Rules:
         """Read after the request is done: what it has changed counts."""
@@ -250,6 +266,17 @@ class ProxyApp:
             if not is_owner(request):
                 ignore_owner_headers(request.environ)
         return handler(request, path)
+
+
+def _saying_consistency(environ: Environ, start_response: StartResponse) -> StartResponse:
+    """Outside of all filters: they make answers of their own from the proxy's, and keep few of its headers."""
+    added: set[tuple[str, str]] = set()
+    environ[_UNPROMISED] = added
+
+    def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
+        return start_response(status, [*headers, *added], *exc_info)
+
+    return start
 
 
 def _constraint(status: int, reason: str) -> Response:

@@ -29,7 +29,9 @@ class PolicyChoices(Settings):
         "", read_places, "With sorting_method affinity: r1z1=100, r1=200; the lowest number is asked first."
     )
     write_affinity: Affinity = setting(
-        "", write_places, "Where object PUTs go first, like r1; replication moves the copies home."
+        "",
+        write_places,
+        "Where object PUTs go first, like r1; replication moves the copies home. Not if consistency is strong.",
     )
     write_affinity_node_count: Counting = setting(
         "2 * replicas", node_count, "How many local nodes are tried before remote ones."

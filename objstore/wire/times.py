@@ -39,6 +39,10 @@ SPREAD has a server bring its copy to others of the ring, as replication does, a
     X-Objstore-To: 3,17                                   ids of devices
 
     200  X-Objstore-To: 3                                 those that have now all that this copy has, or newer
+
+A server that does all this says so in its answer to OPTIONS:
+
+    X-Objstore-Consistency: strong
 """
 
 from __future__ import annotations
@@ -59,6 +63,8 @@ TO = "x-objstore-to"
 DIGEST = "x-objstore-digest"
 WANTS_DIGEST = "x-backend-objstore-digest"
 VOTE = "x-objstore-vote"
+CONSISTENCY = "x-objstore-consistency"
+STRONG, AVAILABLE = "strong", "available"
 NO_VOTE = {VOTE: "no"}
 PRIMARIES = "x-backend-objstore-primaries"
 

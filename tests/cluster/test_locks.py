@@ -117,5 +117,5 @@ def test_of_all_who_create_a_name_one_does(cluster, clients, names):
     everybody = [Client(cluster, number) for number in range(clients)]
     with ThreadPoolExecutor(clients) as pool:
         for name in range(names):
-            created = [body for body in pool.map(lambda client, name=name: client.create(str(name)), everybody) if body]
-            assert len(created) == 1
+            answers = pool.map(lambda client, name=name: client.ask("PUT", name, {"If-None-Match": "*"}), everybody)
+            assert [status for status, _, _ in answers].count(201) == 1

@@ -16,7 +16,7 @@ import { countText, durationText, sizeText, timeText } from "./text.js";
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
  * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s: null while nobody can tell
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, verdict: string, reasons: Reason[], moving: Moving,
- *     nodes: ClusterNode[]}} ClusterReport
+ *     consistency: string[], nodes: ClusterNode[]}} ClusterReport
  */
 
 const AGAIN_MS = 10000;
@@ -61,10 +61,11 @@ export function clusterView(administration, seen) {
     }
 
     /** @param {ClusterReport} report */
-    function sheet({ verdict, reasons, moving, nodes, takes_nodes: takesNodes }) {
+    function sheet({ verdict, reasons, consistency, moving, nodes, takes_nodes: takesNodes }) {
         const add = element("button", { type: "button", click: () => void addNode(administration) }, icon("add"), "Add a node");
         return [
             element("p", { class: "verdict" }, verdictMark(verdict), MEANINGS[verdict] ?? ""),
+            element("p", { class: "faint" }, consistency.length ? `Consistency is ${consistency.join("; ")}.` : ""),
             element("ul", { class: "reasons", "aria-label": "Reasons" }, ...reasons.map(reasonItem)),
             element("div", { class: "bar" }, element("h2", {}, "Nodes"), ...(takesNodes ? [add] : [])),
             ...movingText(moving).map((text) => element("p", {}, text)),
