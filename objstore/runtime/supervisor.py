@@ -38,6 +38,8 @@ _PAUSE_FIRST_S = 0.1
 _PAUSE_MAX_S = 5.0
 _KILL_MARGIN_S = 0.2
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
+_SIGNAL_NAMES = {each.value: each.name for each in signal.Signals}
+"""Most real-time signals have none."""
 _log = logging.getLogger("objstore.supervisor")
 
 
@@ -329,7 +331,7 @@ class Supervisor:
         child.pause_s = 0.0 if lived_s >= _STEADY_S else min(_PAUSE_MAX_S, max(_PAUSE_FIRST_S, child.pause_s * 2))
         child.state, child.start_at = "waiting", time.monotonic() + child.pause_s
         child.restarts += 1
-        reason = f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
+        reason = f"killed by {_SIGNAL_NAMES.get(-code, f'signal {-code}')}" if code < 0 else f"exit code {code}"
         self._report(f"{child.program}: pid {pid} died ({reason}); starting it again in {child.pause_s:g} s")
 
     def _stop(self) -> None:

@@ -114,11 +114,12 @@ def test_the_control_socket_is_for_its_owner_alone(supervised):
     assert (supervised.directory / "control.sock").stat().st_mode & 0o777 == 0o600
 
 
-def test_a_worker_that_dies_is_started_again_and_said_so(supervised):
+@pytest.mark.parametrize(("number", "name"), [(signal.SIGKILL, "SIGKILL"), (40, "signal 40")])
+def test_a_worker_that_dies_is_started_again_and_said_so(supervised, number, name):
     pid = supervised.start().ready().pids()[3]
-    os.kill(pid, signal.SIGKILL)
+    os.kill(pid, number)
     until(lambda: "store n1: running again" in supervised.said(), "restart")
-    assert f"store n1: pid {pid} died (killed by SIGKILL)" in supervised.said()
+    assert f"store n1: pid {pid} died (killed by {name})" in supervised.said()
     assert supervised.talk(supervised.store)[3] == str(supervised.pids()[3]) != str(pid)
 
 
