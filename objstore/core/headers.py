@@ -18,8 +18,7 @@ OF_AN_ANSWER = frozenset({
 the object's: an operator may have it keep any header."""
 UNDERSCORE = "=5F"
 """What stands for an underscore in the names of S3's metadata, on the way and on disk, as in Swift: in WSGI an
-underscore
-is a dash."""
+underscore is a dash."""
 BODY_CHECKSUM = "x-object-sysmeta-objstore-checksum"
 """The checksum of an object's body that an S3 client gave, where it stands with the object (s3/checksums.py)."""
 LATER = "x-objstore-later"
@@ -47,6 +46,7 @@ def header_name(key: str) -> str:
     return _text(_bytes(key.removeprefix("HTTP_").replace("_", "-")).lower())
 
 
+@lru_cache(maxsize=4096)
 def lowered(name: str) -> str:
     """A header name in lower case."""
     if name.isascii():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
@@ -289,9 +289,9 @@ class CacheService(Protocol):
 def client_path_of(environ: Environ) -> ClientPath | None:
     """The names of the request, parsed once. Raises InvalidName when they are not UTF-8."""
     text = environ["PATH_INFO"]
-    known = environ.get(PATH)
+    known: tuple[str, ClientPath | None] | None = environ.get(PATH)
     if known is not None and known[0] is text:
-        return cast("ClientPath | None", known[1])
+        return known[1]
     path = client_path(text)
     environ[PATH] = (text, path)
     return path

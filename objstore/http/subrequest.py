@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import lru_cache
 from typing import Any
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
@@ -151,11 +152,9 @@ def child_environ(
     path: a WSGI string, decoded. headers: names in any case. authorized: skip authorization; the caller has seen to it.
     """
     parent.setdefault(keys.FINISH, [])  # So that both have one list, and the server sees it.
-    environ = {
-        key: value
-        for key, value in parent.items()
-        if key not in _NOT_INHERITED and (not key.startswith("HTTP_") or key in _INHERITED_HEADERS)
-    }
+    environ = parent.copy()
+    for key in filter(_is_not_inherited, parent):
+        del environ[key]
     environ["REQUEST_METHOD"] = method
     environ["PATH_INFO"] = path
     environ["QUERY_STRING"] = query
@@ -169,6 +168,11 @@ def child_environ(
     if authorized:
         environ[keys.AUTHORIZE_OVERRIDE] = True
     return environ
+
+
+@lru_cache(maxsize=4096)
+def _is_not_inherited(key: str) -> bool:
+    return key in _NOT_INHERITED or (key.startswith("HTTP_") and key not in _INHERITED_HEADERS)
 
 
 class SubResponse:

@@ -69,7 +69,7 @@ class Gatekeeper:
         self._may_allow_reserved = settings.allow_reserved_names_header
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        for key in [key for key in environ if _is_private_key(key)]:
+        for key in list(filter(_is_private_key, environ)):
             del environ[key]
         if self._shunts and "HTTP_X_TIMESTAMP" in environ:
             environ["HTTP_X_BACKEND_INBOUND_X_TIMESTAMP"] = environ.pop("HTTP_X_TIMESTAMP")

@@ -48,18 +48,18 @@ _AGENT_NAME = "proxy-server"
 
 
 @lru_cache(maxsize=4096)
-def _sent_name(key: str) -> str | None:
-    """The wire name of an environ key that goes on to object servers, or None."""
+def _sent_name(key: str) -> str:
+    """The wire name of an environ key that goes on to object servers, else empty."""
     if not key.startswith("HTTP_") and key != "CONTENT_TYPE":
-        return None
+        return ""
     name = header_name(key)
-    return None if name in _NEVER_SENT else title(name)
+    return "" if name in _NEVER_SENT else title(name)
 
 
 def object_headers(environ: Environ) -> list[tuple[str, str]]:
     """A client's headers as object servers get them. Host is among them whatever the client sent: servers are asked in
     HTTP/1.1, which requires it, and a client of HTTP/1.0 may leave it out."""
-    found = [(name, value) for key, value in environ.items() if (name := _sent_name(key)) is not None]
+    found = [(_sent_name(key), environ[key]) for key in filter(_sent_name, environ)]
     if "HTTP_HOST" not in environ:
         found.append(("Host", "localhost"))
     return found

@@ -9,10 +9,10 @@ from __future__ import annotations
 import hashlib
 import hmac
 from collections.abc import Mapping
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
+from typing import NamedTuple
 
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of
@@ -27,8 +27,7 @@ _ABOUT_THE_BODY = "HTTP_X_AMZ_CONTENT_SHA256"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 
 
-@dataclass(frozen=True, slots=True)
-class Signed:
+class Signed(NamedTuple):
     """A signature that holds. content: what was signed of the body: its SHA-256, or the name of a way to send it.
     signer: of the chunks of such a body. region: in which the client takes this store to be, '' where it says none."""
 

@@ -13,6 +13,7 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any, Protocol
 
 from objstore.core.errors import BadRequest, BodyTooLarge
@@ -55,7 +56,6 @@ _FORWARDED = frozenset(
     }
 )
 """A client's headers that mean the same to the Storage API. The others are translated, or mean nothing there."""
-_NOT_FORWARDED = frozenset({keys.PATH})
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 _REASON_BYTES_MAX = 1024
 _READ_BYTES = 1 << 18
@@ -183,11 +183,9 @@ class Call:
         S3Error, and nothing is stored. condition: of a write; its headers are not sent on. facts: what filters below
         are to know (http.environ)."""
         self.environ.setdefault(keys.FINISH, [])
-        child: Environ = {
-            key: value
-            for key, value in self.environ.items()
-            if key not in _NOT_FORWARDED and (not key.startswith("HTTP_") or key in _FORWARDED)
-        }
+        child = self.environ.copy()
+        for key in filter(_is_not_forwarded, self.environ):
+            del child[key]
         child["REQUEST_METHOD"] = method
         child["PATH_INFO"] = wsgi_of(self.path(self.account, self.bucket, self.target.key))
         child["QUERY_STRING"] = query
@@ -315,6 +313,11 @@ class Call:
             return S3Error("NoSuchKey", fields={"Key": self.target.key or ""}, headers=headers)
         fields = {"Method": self.method, "ResourceType": "DeleteMarker"}
         return S3Error("MethodNotAllowed", "This version is a delete marker.", fields, headers | {"allow": "DELETE"})
+
+
+@lru_cache(maxsize=4096)
+def _is_not_forwarded(key: str) -> bool:
+    return key == keys.PATH or (key.startswith("HTTP_") and key not in _FORWARDED)
 
 
 def _compare(found: str, said: str | None) -> None:

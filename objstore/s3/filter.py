@@ -8,6 +8,7 @@ containers and objects; every other request passes with a look at its path, but 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
@@ -112,6 +113,7 @@ class S3:
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
 
 
+@lru_cache(maxsize=4096)
 def _shown_name(name: str) -> str:
     """Programs read the names of metadata as they come, and S3's are in lower case."""
     return name if name.startswith("x-amz-") else title(name)

@@ -6,7 +6,8 @@ strings.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from objstore.core.headers import UNDERSCORE
@@ -74,15 +75,15 @@ def repeated_headers(headers: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in headers.items() if name in _LOST_BY_POST or name.startswith(_META)}
 
 
-def shown_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str]:
+def shown_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """What an answer of the Storage API about an object says to an S3 client; lower-case names. The ETag is the
-    caller's:
-    which one counts depends on how the object was made."""
-    found = {}
-    for name, value in headers:
-        lower = name.lower()
-        if lower in _SHOWN:
-            found[lower] = value
-        elif lower.startswith(_META):
-            found[f"x-amz-meta-{lower[len(_META) :].replace('=5f', '_')}"] = value
-    return found
+    caller's: which one counts depends on how the object was made."""
+    return {_shown_name(name): headers[name] for name in filter(_shown_name, headers)}
+
+
+@lru_cache(maxsize=4096)
+def _shown_name(name: str) -> str:
+    """Empty for a header that is not shown."""
+    if name.startswith(_META):
+        return f"x-amz-meta-{name[len(_META) :].replace('=5f', '_')}"
+    return name if name in _SHOWN else ""

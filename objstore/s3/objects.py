@@ -50,7 +50,7 @@ def read(call: Call) -> Response:
             raise S3Error("InvalidPartNumber")
         raise call.failure(answer)
     inner = answer.headers
-    headers = shown_headers(answer.header_list)
+    headers = shown_headers(inner)
     headers["etag"] = f'"{etags.etag_of(inner)}"'
     if VERSION_ID in inner:
         headers["x-amz-version-id"] = inner[VERSION_ID]

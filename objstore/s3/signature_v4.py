@@ -10,10 +10,9 @@ import hashlib
 import hmac
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 from objstore.core.headers import UNDERSCORE, environ_key, header_name
@@ -31,8 +30,7 @@ _FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
 _ONE_BLANK = re.compile(r"[ \t]+")
 
 
-@dataclass(frozen=True, slots=True)
-class Claim:
+class Claim(NamedTuple):
     """What a request says of who signed it, and when. stamp: YYYYMMDDTHHMMSSZ. lifetime_s: of a signed URL; None for a
     signature in a header. service: for which it is signed."""
 
@@ -128,9 +126,9 @@ def canonical_request(claim: Claim, environ: Mapping[str, Any], payload_hash: st
     signed = _keys_of(claim.signed_headers)
     if "HTTP_HOST" not in signed:
         raise S3Error("AccessDenied", "Host must be among the signed headers.")
-    for key in [key for key in environ if key.startswith(_PREFIX)]:
+    for key in filter(_must_be_signed, environ):
         # What nobody signed, somebody on the way could have put there (CVE-2026-71191).
-        if key not in signed and key not in _FREE_HEADERS:
+        if key not in signed:
             raise S3Error("AccessDenied", f"{header_name(key)} came and is not among the signed headers.")
     lines = [f"{name}:{_trimmed(environ.get(key, ''))}\n" for key, name in signed.items()]
     path: str = environ["PATH_INFO"]
@@ -195,6 +193,11 @@ def encoded(data: bytes, safe: str = "") -> str:
 def _keys_of(names: tuple[str, ...]) -> Mapping[str, str]:
     """Signed headers by their environ keys."""
     return {environ_key(name.replace("_", UNDERSCORE)): name for name in names}
+
+
+@lru_cache(maxsize=4096)
+def _must_be_signed(key: str) -> bool:
+    return key.startswith(_PREFIX) and key not in _FREE_HEADERS
 
 
 def _trimmed(value: str) -> str:
