@@ -143,7 +143,7 @@ class Agent:
         self._settling = threading.Lock()
         self._votes_here = VotelessHere(directory, clock)
         self._disk_calls = threading.BoundedSemaphore(_DISK_CALLS)
-        self._told: tuple[float, ClusterFacts] | None = None
+        self._received: tuple[float, ClusterFacts] | None = None
 
     # Of the holder
 
@@ -295,10 +295,10 @@ class Agent:
         self.wake()
         return json.dumps({"text": text}).encode()
 
-    def hear(self, body: bytes) -> bytes:
+    def receive_round(self, body: bytes) -> bytes:
         """The holder's round arrives: what it knows → our state."""
         facts = cluster_facts_of(Fields.parse(body, "body"))
-        self._told = self._clock.monotonic(), facts
+        self._received = self._clock.monotonic(), facts
         members = self.membership.members
         stamp = self._keys.current.stamp
         rings, settled, voteless = self._installed.state(), self._settled(), self._voteless()
@@ -309,9 +309,9 @@ class Agent:
         """What is known of all nodes: by the holder itself, or as the holder said last."""
         if self.membership.is_holder:
             return facts_body(self._distribution.facts())
-        if self._told is None:
+        if self._received is None:
             return facts_body(ClusterFacts(self.membership.members.holding.name, 0, {}, (), (), 0.0))
-        since_s, facts = self._told
+        since_s, facts = self._received
         return facts_body(aged(facts, self._clock.monotonic() - since_s))
 
     def members(self, _: bytes) -> bytes:

@@ -60,7 +60,7 @@ ROUTES = {
     ("POST", "/v1/rotate"): _Route(Agent.rotate_key, _SMALL),
     ("PUT", "/v1/key"): _Route(Agent.adopt_key, _SMALL),
     ("POST", "/v1/here"): _Route(Agent.greet, _SMALL),
-    ("POST", "/v1/round"): _Route(Agent.hear, _MEMBERS),
+    ("POST", "/v1/round"): _Route(Agent.receive_round, _MEMBERS),
     ("POST", "/v1/handover"): _Route(Agent.hand_over, _SMALL),
     ("POST", "/v1/holder"): _Route(Agent.take_over, _SMALL),
     ("GET", "/v1/facts"): _Route(Agent.facts, 0),

@@ -42,7 +42,7 @@ class AtOnce(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class _Heard:
+class _NodeReply:
     """What a round brought of one node. at_s: by the monotonic clock, when it answered last. is_silent: not in this
     round."""
 
@@ -106,7 +106,7 @@ class Distribution:
         self._find_steps = steps
         self._steps = ""
         self._key = key
-        self._heard: dict[str, _Heard] = {}
+        self._replies: dict[str, _NodeReply] = {}
         self._one_at_a_time = threading.Lock()
         self._own: RingSet | None = None
         self._foreign: tuple[str, ...] = ()
@@ -119,33 +119,33 @@ class Distribution:
             key = None if self._key is None else self._key()
             sent = _Sent(self.facts(), self._membership.members, self._own, is_forced, key)
             others = [node for node in sent.members.nodes if node.id != self._membership.node_id]
-            came: dict[str, _Heard] = {}
+            came: dict[str, _NodeReply] = {}
             groups = [others[start::AT_ONCE] for start in range(min(AT_ONCE, len(others)))]
             visits = {group[0].id: self._visits(group, sent, came) for group in groups}
             self._at_once(visits, 3 * self._calls.round_s + PUSH_S)
-            self._heard = {node.id: self._heard.get(node.id, _Heard()) for node in others}
+            self._replies = {node.id: self._replies.get(node.id, _NodeReply()) for node in others}
             for node in others:
-                heard = came.get(node.id) or _Heard(problem=f"{node.name} does not answer in time")
-                before = self._heard[node.id]
-                if heard.problem and heard.problem != before.problem:
-                    _log.warning("node=%s problem=%s", node.name, heard.problem)
-                if heard.at_s is None:
-                    heard = replace(heard, at_s=before.at_s, state=before.state, is_silent=True)
-                self._heard[node.id] = heard
+                reply = came.get(node.id) or _NodeReply(problem=f"{node.name} does not answer in time")
+                before = self._replies[node.id]
+                if reply.problem and reply.problem != before.problem:
+                    _log.warning("node=%s problem=%s", node.name, reply.problem)
+                if reply.at_s is None:
+                    reply = replace(reply, at_s=before.at_s, state=before.state, is_silent=True)
+                self._replies[node.id] = reply
             self._steps = "" if self._own is None else self._find_steps(self.facts(), sent.members.server_addresses())
             return self.facts()
 
     def problems(self) -> dict[str, str]:
         """Node id → why it has not what it should have, as of the last round."""
-        return {node_id: heard.problem for node_id, heard in self._heard.items()}
+        return {node_id: reply.problem for node_id, reply in self._replies.items()}
 
     def silent(self) -> list[str]:
         """Why nodes have not answered in the last round, one sentence each."""
-        return [heard.problem for heard in self._heard.values() if heard.is_silent]
+        return [reply.problem for reply in self._replies.values() if reply.is_silent]
 
     def key_stamps(self) -> dict[str, KeyStamp]:
         """Node id → which of the cluster's keys it said last that it has; who never answered is missing."""
-        return {node_id: heard.state.key for node_id, heard in self._heard.items() if heard.state is not None}
+        return {node_id: reply.state.key for node_id, reply in self._replies.items() if reply.state is not None}
 
     def facts(self) -> ClusterFacts:
         """As of the last round; the holder's own files as they are now."""
@@ -168,12 +168,12 @@ class Distribution:
         if node.id == self._membership.node_id:
             settled, voteless = self._settled(), self._voteless()
             return NodeFact(node.name, node.ip, 0.0, self._installed.state(), settled=settled, voteless=voteless)
-        heard = self._heard.get(node.id, _Heard())
-        state = heard.state or NodeState((0, 0), "", RingState(0, {}))
-        age_s = None if heard.at_s is None else max(0.0, self._monotonic() - heard.at_s)
-        return NodeFact(node.name, node.ip, age_s, state.rings, heard.problem, state.settled, state.voteless)
+        reply = self._replies.get(node.id, _NodeReply())
+        state = reply.state or NodeState((0, 0), "", RingState(0, {}))
+        age_s = None if reply.at_s is None else max(0.0, self._monotonic() - reply.at_s)
+        return NodeFact(node.name, node.ip, age_s, state.rings, reply.problem, state.settled, state.voteless)
 
-    def _visits(self, group: Sequence[Member], sent: _Sent, came: dict[str, _Heard]) -> Callable[[], None]:
+    def _visits(self, group: Sequence[Member], sent: _Sent, came: dict[str, _NodeReply]) -> Callable[[], None]:
         """For a thread of its own: one node after the other, what they say goes into `came`; raises nothing."""
 
         def visit() -> None:
@@ -182,15 +182,15 @@ class Distribution:
 
         return visit
 
-    def _visit(self, node: Member, sent: _Sent) -> _Heard:
+    def _visit(self, node: Member, sent: _Sent) -> _NodeReply:
         try:
             return self._bring(node, sent)
         except (DomainError, OSError) as error:
-            return _Heard(problem=f"{node.name}: {error}")
+            return _NodeReply(problem=f"{node.name}: {error}")
         except Exception as error:  # The boundary of one node: the round goes on with the others.
-            return _Heard(problem=f"{node.name}: unexpected {type(error).__name__}")
+            return _NodeReply(problem=f"{node.name}: unexpected {type(error).__name__}")
 
-    def _bring(self, node: Member, sent: _Sent) -> _Heard:
+    def _bring(self, node: Member, sent: _Sent) -> _NodeReply:
         peer, members = peer_of(node), sent.members
         state = self._calls.round(peer, sent.facts_body)
         if state.members > members.stamp or (state.members[0] == members.term and state.holder != members.holder):
@@ -213,12 +213,12 @@ class Distribution:
                 state = self._calls.round(peer, sent.facts_body)
         except DomainError as error:
             problem = f"{node.name}: {error}"
-        return _Heard(self._monotonic(), state, problem)
+        return _NodeReply(self._monotonic(), state, problem)
 
-    def _outdated(self, node: Member, state: NodeState) -> _Heard:
+    def _outdated(self, node: Member, state: NodeState) -> _NodeReply:
         """A node knows better: another holder has taken over. This one steps down, or says that it cannot."""
         try:
             self._membership.adopt(self._calls.members(peer_of(node)))
         except (DomainError, ChannelError) as error:
-            return _Heard(self._monotonic(), state, str(error))
-        return _Heard(self._monotonic(), state)
+            return _NodeReply(self._monotonic(), state, str(error))
+        return _NodeReply(self._monotonic(), state)

@@ -73,12 +73,12 @@ class Membership:
     def adopt(self, new: Members) -> bool:
         """What another node says; False when it is known already. Raises MembersRefused, OSError."""
         with self._lock:
-            if not self.is_news(new):
+            if not self.is_newer(new):
                 return False
             self._written(new)
             return True
 
-    def is_news(self, new: Members) -> bool:
+    def is_newer(self, new: Members) -> bool:
         """Whether adopt() would take them over. Raises MembersRefused."""
         old = self._members
         if new.cluster != old.cluster:

@@ -19,7 +19,7 @@ _log = logging.getLogger("objstore.agent")
 
 class Rotation:
     """Of the holder's agent. on_replaced: called before the old key is forgotten. is_joining: whether who is no member
-    yet still needs that. heard: node id → the stamp of its key as it said last; who never answered is missing."""
+    yet still needs that. reported: node id → the stamp of its key as it said last; who never answered is missing."""
 
     def __init__(
         self,
@@ -37,17 +37,17 @@ class Rotation:
     def is_under_way(self) -> bool:
         return self._keys.current.phase is not Phase.SETTLED
 
-    def begin(self, heard: Mapping[str, KeyStamp]) -> None:
+    def begin(self, reported: Mapping[str, KeyStamp]) -> None:
         """With a new key, unless one is under way already. Raises OSError; then nothing has changed."""
         if not self.is_under_way:
             # Later than anything a holder that was lost may have begun.
-            generation = max([self._keys.current.stamp, *heard.values(), OLDEST])[0] + 1
+            generation = max([self._keys.current.stamp, *reported.values(), OLDEST])[0] + 1
             self._keys.adopt(self._keys.current.announcing(new_key(), generation))
             _log.info("cluster key: generation=%d announced", generation)
 
-    def go_on(self, members: Members, heard: Mapping[str, KeyStamp]) -> bool:
+    def go_on(self, members: Members, reported: Mapping[str, KeyStamp]) -> bool:
         """To the next state if all have confirmed this one; whether it is another now. Raises OSError."""
-        if not self.is_under_way or self.lagging(members, heard):
+        if not self.is_under_way or self.lagging(members, reported):
             return False
         following = self._keys.current.following()
         if following.phase is Phase.SETTLED:
@@ -59,8 +59,8 @@ class Rotation:
         _log.info("cluster key: generation=%d %s", current.generation, current.phase.name.lower())
         return True
 
-    def lagging(self, members: Members, heard: Mapping[str, KeyStamp]) -> list[str]:
+    def lagging(self, members: Members, reported: Mapping[str, KeyStamp]) -> list[str]:
         """Names of nodes that have not confirmed the state as it is."""
         stamp = self._keys.current.stamp
         others = [node for node in members.nodes if node.id != self._own_id]
-        return [node.name for node in others if heard.get(node.id, (-1, 0)) < stamp]
+        return [node.name for node in others if reported.get(node.id, (-1, 0)) < stamp]

@@ -85,7 +85,7 @@ class Succession:
         if members.holder != self._membership.node_id:
             raise NotHolder(f"{before.name} has handed the builders to {members.holding.name}")
         # Before anything is replaced: whether they may be believed at all.
-        self._membership.is_news(members)
+        self._membership.is_newer(members)
         self._write(files)
         self._membership.adopt(members)
         return f"the ring builders came from {before.name}"

@@ -105,7 +105,7 @@ class Runner(Generic[J]):
         self._last: PassReport | None = None
         self._is_last_everything = False
         self._totals = Totals()
-        self._untold: dict[str, _EntriesOf] = {}
+        self._unreported: dict[str, _EntriesOf] = {}
 
     @property
     def name(self) -> str:
@@ -246,14 +246,14 @@ class Runner(Generic[J]):
 
     def _pause(self, seconds: float) -> None:
         while not self._is_stopping and seconds > 0:
-            step_s = min(seconds, TELL_AGAIN_S) if self._untold else seconds
+            step_s = min(seconds, TELL_AGAIN_S) if self._unreported else seconds
             self._wake = green.Future()
             try:
                 self._wake.wait(step_s)
             except green.TimedOut:
                 pass
             seconds -= step_s
-            for kind, entries_of in list(self._untold.items()):
+            for kind, entries_of in list(self._unreported.items()):
                 self._change(kind, entries_of)
 
     def _ended(self, report: PassReport, scope: Scope, has_failed_wholly: bool) -> None:
@@ -335,12 +335,12 @@ class Runner(Generic[J]):
             return
         try:
             self._threads.run(recon.change, recon.recon_file(directory, kind), entries_of)
-            self._untold.pop(kind, None)
+            self._unreported.pop(kind, None)
         except OSError as error:
             # Work does not depend on who watches it.
-            if kind not in self._untold:
+            if kind not in self._unreported:
                 _log.warning("daemon=%s recon=%s/%s.recon error=%s: not reported", self.name, directory, kind, error)
-            self._untold[kind] = entries_of
+            self._unreported[kind] = entries_of
 
 
 def pause_s(interval_s: float, elapsed_s: float, failed_in_a_row: int, jitter: float) -> float:
@@ -358,7 +358,7 @@ class _Tally:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._started_s = clock.now().seconds
-        self._started = self._told = clock.monotonic()
+        self._started = self._reported_s = clock.monotonic()
         self._counts: Counter[str] = Counter()
         self._failed_jobs = 0
         self.job_count = 0
@@ -380,9 +380,9 @@ class _Tally:
 
     def is_progress_due(self) -> bool:
         now = self._clock.monotonic()
-        if now - self._told < PROGRESS_INTERVAL_S:
+        if now - self._reported_s < PROGRESS_INTERVAL_S:
             return False
-        self._told = now
+        self._reported_s = now
         return True
 
     def report(self, is_whole: bool) -> PassReport:

@@ -175,9 +175,9 @@ class Info(Protocol):
 
 def digest_of(info: Info) -> str:
     """What a database holds (wire/times.py): two replicas that say the same are alike in all that clients see."""
-    told = sorted(meta.parse(info.metadata).items()) if info.metadata else []
+    stored = sorted(meta.parse(info.metadata).items()) if info.metadata else []
     # A removal is forgotten after a while, by each replica when it comes to it.
-    items = [(name, entry) for name, entry in told if entry[0] != ""]
+    items = [(name, entry) for name, entry in stored if entry[0] != ""]
     state = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)).encode("utf-8", "surrogateescape")
     return str(Digest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
 

@@ -53,9 +53,9 @@ def error_response(error: Exception) -> Response | None:
     return plain(status, str(error), headers)
 
 
-def refused(error: DomainError, told: Mapping[str, str]) -> Response:
+def refused(error: DomainError, headers: Mapping[str, str]) -> Response:
     """The answer to an error of the table, with headers of its own."""
     response = error_response(error)
     assert response is not None, "an error of the table"
-    response.headers |= told
+    response.headers |= headers
     return response

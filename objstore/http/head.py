@@ -313,11 +313,11 @@ def _environ_key(name: str) -> str:
     if FIELD_NAME.fullmatch(name) is None:
         raise HeadError(HTTPStatus.BAD_REQUEST, f"not a header name: {name[:80]!r}")
     # Names of S3's metadata often have underscores, and stand for nothing else.
-    told = name.replace("_", UNDERSCORE) if "_" in name and _IS_S3_METADATA(name) else name
-    key = told.replace("-", "_").encode("latin-1").upper().decode("latin-1")
+    spelled = name.replace("_", UNDERSCORE) if "_" in name and _IS_S3_METADATA(name) else name
+    key = spelled.replace("-", "_").encode("latin-1").upper().decode("latin-1")
     if key not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
         key = f"HTTP_{key}"
-    if "_" in told:
+    if "_" in spelled:
         # Not remembered, so that such a head is never taken for a usual one.
         return f"{_SHADOW}{key}"
     if len(_environ_keys) < _NAMES_REMEMBERED:

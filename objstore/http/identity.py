@@ -88,14 +88,14 @@ def tell(environ: Environ, identity: Identity | None, *, is_service: bool = Fals
         environ[_SERVICE_STATUS if is_service else _STATUS] = "Invalid"
         return
     environ[SERVICE_IDENTITY if is_service else IDENTITY] = identity
-    environ.update(_told(identity, is_service))
+    environ.update(_environ_of(identity, is_service))
 
 
 @lru_cache(maxsize=1024)
-def _told(identity: Identity, is_service: bool) -> dict[str, str]:
+def _environ_of(identity: Identity, is_service: bool) -> dict[str, str]:
     """What the headers say, by environ key. The same few thousand users ask again and again."""
     prefix = "service-" if is_service else ""
     facts = {name: getattr(identity, name) for name in (*_FACTS, *_SCOPE)}
     facts["roles"] = ",".join(role for role in identity.roles if "," not in role)
-    told = {environ_key(_header(name, prefix)): wsgi_of(value) for name, value in facts.items() if value}
-    return {_SERVICE_STATUS if is_service else _STATUS: "Confirmed", **told}
+    entries = {environ_key(_header(name, prefix)): wsgi_of(value) for name, value in facts.items() if value}
+    return {_SERVICE_STATUS if is_service else _STATUS: "Confirmed", **entries}

@@ -86,7 +86,7 @@ class TimesLines:
 class _Line:
     """One connection. The hub calls switch() and throw()."""
 
-    __slots__ = ("_stream", "_forget", "_scanner", "_asked", "_heard_s", "_is_left", "is_closed")
+    __slots__ = ("_stream", "_forget", "_scanner", "_asked", "_received_s", "_is_left", "is_closed")
 
     def __init__(self, stream: PeerStream, forget: Callable[[_Line], None]) -> None:
         """forget: called when nothing more is to be asked here."""
@@ -94,7 +94,7 @@ class _Line:
         self._forget = forget
         self._scanner = LineScanner()
         self._asked: deque[TimesCall] = deque()
-        self._heard_s = monotonic()
+        self._received_s = monotonic()
         self._is_left = False
         self.is_closed = False
         self._listen()
@@ -116,7 +116,7 @@ class _Line:
 
     def give_up(self, call: TimesCall) -> None:
         """Its answer is not waited for any more."""
-        if monotonic() - max(self._heard_s, call.asked_s) >= _SILENT_S:
+        if monotonic() - max(self._received_s, call.asked_s) >= _SILENT_S:
             self._is_left = True
             self._forget(self)
 
@@ -127,9 +127,9 @@ class _Line:
                 if not data:
                     self.close()
                     return
-                self._heard_s = monotonic()
+                self._received_s = monotonic()
                 for line in self._scanner.feed(data):
-                    self._asked.popleft().hear(line)
+                    self._asked.popleft().complete(line)
         except (OSError, LineError, IndexError):
             self.close()
             return
@@ -156,13 +156,13 @@ class _Line:
         asked, self._asked = self._asked, deque()
         for call in asked:
             # Whoever closes may be a green thread that has to go on.
-            green.call_after(0, partial(call.hear, None))
+            green.call_after(0, partial(call.complete, None))
 
 
 class TimesCall:
     """One question, as the Connection of an exchange (http/peer_connection.py)."""
 
-    __slots__ = ("asked_s", "watch", "_line", "_answer", "_is_heard")
+    __slots__ = ("asked_s", "watch", "_line", "_answer", "_is_complete")
 
     is_reused = True
     has_answer_begun = False
@@ -172,7 +172,7 @@ class TimesCall:
         self.asked_s = 0.0
         self._line = line
         self._answer: str | None = None
-        self._is_heard = False
+        self._is_complete = False
 
     def send_request(
         self, method: str, target: str, headers: Iterable[tuple[str, str]], body: bytes = b"", *, timeout_s: float
@@ -181,10 +181,10 @@ class TimesCall:
         self.asked_s = monotonic()
         self._line.ask(self, question_line(target, headers))
 
-    def hear(self, answer: str | None) -> None:
+    def complete(self, answer: str | None) -> None:
         """None: there will be none. In the hub."""
         self._answer = answer
-        self._is_heard = True
+        self._is_complete = True
         self.watch.tell()
 
     @property
@@ -194,7 +194,7 @@ class TimesCall:
     def try_read_head(self) -> ResponseHead | None:
         # A wait that was in vain leaves a false edge, which would end the next one at once.
         self.watch.is_readable = False
-        if not self._is_heard:
+        if not self._is_complete:
             return None
         if self._answer is None:
             raise PeerBroken("closed before it answered")
@@ -214,8 +214,8 @@ class TimesCall:
         """Others go on using it."""
 
     def close(self) -> None:
-        if not self._is_heard:
-            self._is_heard = True
+        if not self._is_complete:
+            self._is_complete = True
             self._line.give_up(self)
 
     abort = close

@@ -60,8 +60,9 @@ class Report(NamedTuple):
 
 NOBODY = Replicas(())
 NO_FOOTERS: Mapping[str, str] = MappingProxyType({})
-Told = Mapping[str, str]
-NOTHING_TOLD: Told = NO_FOOTERS
+MoreHeaders = Mapping[str, str]
+"""What an answer says beside how the write went."""
+NO_MORE_HEADERS: MoreHeaders = NO_FOOTERS
 
 
 class ContainerUpdates:
@@ -78,7 +79,7 @@ class ContainerUpdates:
         are made at the same time travel together."""
         return self._delivery.announced(() if replicas.goes_alone else replicas.targets)
 
-    def send(self, device: str, policy_index: int, reports: Sequence[Report], *, is_again: bool = False) -> Told:
+    def send(self, device: str, policy_index: int, reports: Sequence[Report], *, is_again: bool = False) -> MoreHeaders:
         """Return once every replica has its row or the updater will see to it; all are sent at the same time. The last
         one is the container's, of which the answer tells: the headers for that. is_again: they shall say it in any
         case. Raises InsufficientStorage when a row can be neither sent nor kept."""
@@ -91,7 +92,7 @@ class ContainerUpdates:
             if at in unacknowledged or replicas.is_broken:
                 self.keep(device, policy_index, row, replicas)
         taken = [is_taken for (at, _), is_taken in zip(ways, was_taken, strict=True) if at == len(reports) - 1]
-        return update_targets.listed(taken) if taken and (is_again or not all(taken)) else NOTHING_TOLD
+        return update_targets.listed(taken) if taken and (is_again or not all(taken)) else NO_MORE_HEADERS
 
     def _deliver(self, report: Report, target: ContainerReplica) -> bool:
         return self._delivery.deliver(target, report.row, alone=report.replicas.goes_alone)

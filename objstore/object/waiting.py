@@ -35,7 +35,7 @@ class WaitingRoom:
         self._timeout_s = timeout_s
         self._grain_s = grain_s
         self._waiting: dict[Ticket, None] = {}
-        self._told: list[Ticket] = []
+        self._finished: list[Ticket] = []
         self._is_sweeping = False
 
     def wait(self, ticket: Ticket) -> Any:
@@ -55,18 +55,18 @@ class WaitingRoom:
     def tell(self, ticket: Ticket, outcome: Any) -> None:
         """Bring an outcome, not None; who waits goes on in the next turn of the hub."""
         ticket.outcome = outcome
-        if not self._told:
-            green.call_after(0, self._wake_told)
-        self._told.append(ticket)
+        if not self._finished:
+            green.call_after(0, self._wake_finished)
+        self._finished.append(ticket)
 
     def tell_now(self, ticket: Ticket, outcome: Any) -> None:
         """As tell(), from a callback of the hub: who waits goes on at once."""
         ticket.outcome = outcome
         _wake(ticket)
 
-    def _wake_told(self) -> None:
-        told, self._told = self._told, []
-        for ticket in told:
+    def _wake_finished(self) -> None:
+        finished, self._finished = self._finished, []
+        for ticket in finished:
             _wake(ticket)
 
     def _sweep_in(self, seconds: float) -> None:

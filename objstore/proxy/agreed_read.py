@@ -69,17 +69,17 @@ class AgreedRead:
         """Of three primaries two say word for word the same, as they nearly always do: nothing has to be understood."""
         if self._agreement.majority != 2:
             return False
-        heard: list[Exchange] = []
-        while len(heard) < 2 and (settled := self._calls.wait()):
-            heard += settled
-        full = next((each for each in heard if each.request is self._calls.request), None)
-        other = next((each for each in heard if each is not full), None)
+        answered: list[Exchange] = []
+        while len(answered) < 2 and (settled := self._calls.wait()):
+            answered += settled
+        full = next((each for each in answered if each.request is self._calls.request), None)
+        other = next((each for each in answered if each is not full), None)
         if full is not None and other is not None and self._is_same_copy(full, other):
             assert full.head is not None
             self._calls.let_go(other)
             self.status, self.winner = full.head.status, full
             return True
-        for exchange in heard:
+        for exchange in answered:
             self._take(exchange)
         return False
 
@@ -88,8 +88,8 @@ class AgreedRead:
         one, other = full.head, short.head
         if one is None or other is None or one.status >= HTTPStatus.BAD_REQUEST or other.status != HTTPStatus.OK:
             return False
-        self._voters.hear(full.node, one.headers)
-        self._voters.hear(short.node, other.headers)
+        self._voters.record(full.node, one.headers)
+        self._voters.record(short.node, other.headers)
         is_same = all(one.headers.get(name) == other.headers.get(name) for name in _DATES)
         return is_same and len(self._voters.indexes) == 2
 
@@ -124,8 +124,8 @@ class AgreedRead:
         head = exchange.head
         assert head is not None
         times = Times.of(is_success(head.status) or head.status in _WITH_COPY, head.headers)
-        self._voters.hear(node, head.headers)
-        self._agreement.hear(primary, times, self._voters.indexes)
+        self._voters.record(node, head.headers)
+        self._agreement.record(primary, times, self._voters.indexes)
         if exchange.request is calls.request:
             self._drop_full()
             self._full = exchange

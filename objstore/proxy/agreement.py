@@ -38,21 +38,21 @@ class Agreement:
     def __init__(self, count: int) -> None:
         self._count = count
         self.majority = majority(count)
-        self._heard: dict[int, Times] = {}
+        self._copies: dict[int, Times] = {}
         self._voters: set[int] = set()
 
-    def hear(self, primary: int, times: Times, voters: Set[int]) -> None:
+    def record(self, primary: int, times: Times, voters: Set[int]) -> None:
         """voters: who has a vote, after this answer."""
-        self._heard[primary] = times
-        self._voters = self._heard.keys() & voters
+        self._copies[primary] = times
+        self._voters = self._copies.keys() & voters
 
     def brought(self, holder: int, primary: int) -> None:
         """A primary has been given all that another one has."""
-        self._heard[primary] = self._heard[primary].joined(self._heard[holder])
+        self._copies[primary] = self._copies[primary].joined(self._copies[holder])
 
     def lose(self, primary: int) -> None:
         """A primary that has answered does not any more."""
-        self._heard.pop(primary, None)
+        self._copies.pop(primary, None)
         self._voters.discard(primary)
 
     @property
@@ -77,7 +77,7 @@ class Agreement:
             return ()  # Somebody who was not heard, or has forgotten, may have had the newest, too.
         return tuple(
             index
-            for index, times in _known(self._heard).items()
+            for index, times in _known(self._copies).items()
             if (times.data, times.touched) == (bodies[last], changes[last])
         )
 
@@ -93,17 +93,17 @@ class Agreement:
 
     def _counted(self) -> dict[int, Times]:
         """Those who vote; where they are no majority, all, if everybody has answered."""
-        if len(self._voters) == len(self._heard):
-            return self._heard
-        if len(self._voters) < self.majority and len(self._heard) == self._count:
-            return self._heard
-        return {index: times for index, times in self._heard.items() if index in self._voters}
+        if len(self._voters) == len(self._copies):
+            return self._copies
+        if len(self._voters) < self.majority and len(self._copies) == self._count:
+            return self._copies
+        return {index: times for index, times in self._copies.items() if index in self._voters}
 
 
-def _known(heard: dict[int, Times]) -> dict[int, Times]:
+def _known(copies: dict[int, Times]) -> dict[int, Times]:
     """An object that has expired is answered as if it had been deleted when it was last changed: where another copy
     says so, it is that object."""
-    known = {index: times for index, times in heard.items() if times.is_known}
+    known = {index: times for index, times in copies.items() if times.is_known}
     there = {times.touched: times for times in known.values() if times.is_there}
     if len(there) == 0 or all(times.is_there for times in known.values()):
         return known

@@ -26,7 +26,7 @@ class Arrivals:
         self._left_bytes = sum(sizes)
         self._stall_s = stall_s
         self._faults = faults
-        self._heard_s = green.monotonic()
+        self._received_s = green.monotonic()
         self.bodies = [ArrivingBody(self, size) for size in sizes]
         self._release_at_end()
 
@@ -48,7 +48,7 @@ class Arrivals:
 
     def broke(self, error: PeerError) -> None:
         """The node answers for it, unless it was kept waiting so long that it may have given us up."""
-        waited_s = green.monotonic() - self._heard_s
+        waited_s = green.monotonic() - self._received_s
         self._exchange.fail(error)
         if waited_s <= 2 * self._stall_s:
             self._faults.failed(self._exchange.node, error)
@@ -60,7 +60,7 @@ class Arrivals:
 
     def _took(self, size: int) -> None:
         self._left_bytes -= size
-        self._heard_s = green.monotonic()
+        self._received_s = green.monotonic()
         self._release_at_end()
 
     def _release_at_end(self) -> None:

@@ -128,11 +128,11 @@ class ClaimedNames:
         nodes = ring.primaries(partition)
         path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&prefix={quoted(bucket)}/"
         answers = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
-        heard = [reply for reply in answers if reply.is_success or reply.status == 404]
-        if not heard or (is_majority and 2 * len(heard) <= len(nodes)):
-            raise _TooFew(f"{len(heard)} of {len(nodes)} servers know who has the bucket {bucket!r}")
+        usable = [reply for reply in answers if reply.is_success or reply.status == 404]
+        if not usable or (is_majority and 2 * len(usable) <= len(nodes)):
+            raise _TooFew(f"{len(usable)} of {len(nodes)} servers know who has the bucket {bucket!r}")
         rows = {
-            row["name"]: row["last_modified"] for reply in heard if reply.is_success for row in json.loads(reply.body)
+            row["name"]: row["last_modified"] for reply in usable if reply.is_success for row in json.loads(reply.body)
         }
         return [_Claim(at, name.partition("/")[2]) for name, at in rows.items()]
 

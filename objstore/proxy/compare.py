@@ -147,7 +147,7 @@ class Comparison:
                     break
             if outcome is Outcome.UNKNOWN:
                 return Turn(stamp, may_only_create=self._request.header("if-none-match") == "*")
-            if outcome is Outcome.UNHEARD or green.monotonic() > give_up_s:
+            if outcome is Outcome.NO_QUORUM or green.monotonic() > give_up_s:
                 break
             green.sleep(random.uniform(0, pause_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -52,11 +52,11 @@ class ContainerWrites:
             ]
 
             def telling(servers: Servers) -> list[BackendRequest]:
-                told = [
+                update_headers = [
                     target_headers(ACCOUNT, owner.partition, nodes, use_replication=replicated)
                     for nodes in deal(owner.primaries, servers)
                 ]
-                return [BackendRequest(method, place.path, [*common, *each]) for each in told]
+                return [BackendRequest(method, place.path, [*common, *each]) for each in update_headers]
 
             plan = telling if tells_account else same_for_all(BackendRequest(method, place.path, common))
             return services.write(place, plan, use_replication=replicated)

@@ -87,7 +87,7 @@ class LevelRead:
             digest = Digest.parse(exchange.head.headers.get(DIGEST))
             self.is_unknown = self.is_unknown or digest is None
             self._digests[primary] = digest or NO_DATABASE
-            self.voters.hear(exchange.node, exchange.head.headers)
+            self.voters.record(exchange.node, exchange.head.headers)
             if exchange.request is calls.request and self._first is None:
                 self._first = exchange
             else:

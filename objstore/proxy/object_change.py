@@ -119,8 +119,8 @@ class Changes:
         def requests(servers: Servers) -> list[BackendRequest]:
             cleaners = serving(servers)[: max(_QUEUE_CLEANERS, quorum_size(len(servers)))]
             found = [
-                [*common, *told] if is_said else [*common, *told, (_CLEANS, "t" if slot in cleaners else "f")]
-                for slot, told in enumerate(_row_headers(rows.ring, rows.partition, tuple(servers), replicated))
+                [*common, *row] if is_said else [*common, *row, (_CLEANS, "t" if slot in cleaners else "f")]
+                for slot, row in enumerate(_row_headers(rows.ring, rows.partition, tuple(servers), replicated))
             ]
             if queue is not None:
                 self._add_queue(found, queue, servers, replicated)

@@ -25,7 +25,7 @@ class Outcome(Enum):
     GIVEN = "by a majority"
     REFUSED = "the object has changed, or another write was promised that first"
     UNKNOWN = "somebody knows no promises"
-    UNHEARD = "no majority answers"
+    NO_QUORUM = "no majority answers"
 
 
 class Promises:
@@ -57,13 +57,13 @@ class Promises:
                 break
             for exchange in settled:
                 asked.remove(exchange)
-                status = self._heard(exchange)
+                status = self._status_of(exchange)
                 statuses.append(status)
                 if exchange.head is not None and is_success(status):
                     self.given.append(exchange.node)
                     earlier = [each.stamp for each in Unkept.all_in(exchange.head.headers) if each.is_open(seen)]
                     self.unsettled = max([self.unsettled, *earlier])
-                    voters.hear(exchange.node, exchange.head.headers)
+                    voters.record(exchange.node, exchange.head.headers)
             if len(voters.indexes) == needed:
                 # Who promises a little later will have the write, too.
                 deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
@@ -77,7 +77,7 @@ class Promises:
         self.withdraw(stamp, self.given)
         if HTTPStatus.METHOD_NOT_ALLOWED in statuses:
             return Outcome.UNKNOWN
-        return Outcome.REFUSED if HTTPStatus.CONFLICT in statuses else Outcome.UNHEARD
+        return Outcome.REFUSED if HTTPStatus.CONFLICT in statuses else Outcome.NO_QUORUM
 
     def withdraw(self, stamp: Timestamp, nodes: Sequence[Node]) -> None:
         """That write will not come. A server that does not hear of it waits until its promise is over."""
@@ -86,7 +86,7 @@ class Promises:
         while asked and (settled := wait_for_some(asked, deadline_s)):
             for exchange in settled:
                 asked.remove(exchange)
-                self._heard(exchange)
+                self._status_of(exchange)
         for exchange in asked:
             exchange.discard()
 
@@ -95,7 +95,7 @@ class Promises:
         caller = self._services.caller
         return [caller.start(node, request, use_replication=self._use_replication) for node in nodes]
 
-    def _heard(self, exchange: Exchange) -> int:
+    def _status_of(self, exchange: Exchange) -> int:
         """The status; 503 of who does not answer."""
         if exchange.head is None:
             assert exchange.failure is not None

@@ -35,7 +35,7 @@ class Replicas:
         """Those that have not settled."""
         self.requests: Sequence[BackendRequest] = ()
         """Of each replica, once started."""
-        self.is_unheard = False
+        self.has_unanswered = False
         """Whether a node that has a request never said what became of it: it may do it yet."""
         self._caller = caller
         self._faults = faults
@@ -79,7 +79,7 @@ class Replicas:
     def failed(self, exchange: Exchange) -> None:
         """A node gave no answer."""
         assert exchange.failure is not None
-        self.is_unheard = True
+        self.has_unanswered = True
         self._faults.failed(exchange.node, exchange.failure)
         self.happened(exchange.slot, Event.FAILED)
 
@@ -125,7 +125,7 @@ class Replicas:
     def give_up(self, reason: str) -> None:
         """Let go of who is still silent. reason: "" where nobody is to blame."""
         silent, self.active = self.active, []
-        self.is_unheard = self.is_unheard or bool(silent)
+        self.has_unanswered = self.has_unanswered or bool(silent)
         for exchange in silent:
             if reason:
                 self._faults.failed(exchange.node, PeerTimedOut(f"{reason} to {exchange.request.method}"))

@@ -93,7 +93,7 @@ class Settlement:
                     assert head is not None
                     calls.let_go(exchange)
                     answered += 1
-                    voters.hear(exchange.node, head.headers)
+                    voters.record(exchange.node, head.headers)
                     # Any other is of a server that does not know the question, and keeps no promises in mind.
                     if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
                         copies[exchange.node.index or 0] = Times.of(head.status == HTTPStatus.OK, head.headers)

@@ -27,7 +27,7 @@ class Voters:
         self.named: Set[int] | None = None
         """Ids of the devices that are primaries by the rings of all who said; None while nobody did."""
 
-    def hear(self, node: Node, headers: Mapping[str, str]) -> None:
+    def record(self, node: Node, headers: Mapping[str, str]) -> None:
         """A primary's answer; it takes the place of its last one."""
         if VOTE in headers:
             self.lose(node)

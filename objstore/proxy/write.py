@@ -103,7 +103,7 @@ class Write:
     @property
     def status(self) -> int:
         """503, too, where nobody can say whether a POST that most decline will be done."""
-        is_open = self.quorum.needs_all and self.replicas.is_unheard
+        is_open = self.quorum.needs_all and self.replicas.has_unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
 
     def reply_for(self, status: int) -> WriteReply | None:
@@ -242,7 +242,7 @@ class Write:
         primary = exchange.node.index
         if primary is None or not self.quorum.is_strong:
             return self.quorum.vote(exchange.slot, head.status, is_primary=primary is not None)
-        self._voters.hear(exchange.node, head.headers)
+        self._voters.record(exchange.node, head.headers)
         voters = self._voters.indexes
         for former in self._voting.keys() - voters:
             self.quorum.hold(self._voting.pop(former))

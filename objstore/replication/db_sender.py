@@ -193,8 +193,8 @@ class _Talk:
         )
         if not ours:
             return ""
-        told = peers.merge_shard_ranges(place, ours, self.state.id)
-        return "" if isinstance(told, Done) else getattr(told, "reason", "it has gone meanwhile")
+        reply = peers.merge_shard_ranges(place, ours, self.state.id)
+        return "" if isinstance(reply, Done) else getattr(reply, "reason", "it has gone meanwhile")
 
     def _has_rows_for_replicas(self) -> bool:
         return self.database.read(
@@ -230,19 +230,19 @@ class _Talk:
             if not rows:
                 break
             asked_s = clock.monotonic()
-            told = peers.merge_items(self.place, rows, self.state.id)
+            reply = peers.merge_items(self.place, rows, self.state.id)
             is_quick = answer.is_ours and clock.monotonic() - asked_s < _QUICK_S
             if is_quick:
                 at_once = min(at_once * 2, least * self.sender.limits.growth_max)
             else:
                 at_once = max(at_once // 2, least)
-            if not isinstance(told, Done):
-                return self.failed(getattr(told, "reason", "it has gone meanwhile"))
+            if not isinstance(reply, Done):
+                return self.failed(getattr(reply, "reason", "it has gone meanwhile"))
             after, sent, self.rows = rows[-1]["ROWID"], sent + len(rows), self.rows + len(rows)
         points = [{"remote_id": remote_id, "sync_point": point} for remote_id, point in self.state.followed]
-        told = peers.merge_syncs(self.place, points)
-        if not isinstance(told, Done):
-            return self.failed(getattr(told, "reason", "it has gone meanwhile"))
+        reply = peers.merge_syncs(self.place, points)
+        if not isinstance(reply, Done):
+            return self.failed(getattr(reply, "reason", "it has gone meanwhile"))
         self.database.write(
             lambda connection: raise_sync_points(connection, [(answer.state.id, self.state.max_row)], OUTGOING)
         )

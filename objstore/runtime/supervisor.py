@@ -220,7 +220,7 @@ class Supervisor:
         os.close(write_fd)
         child.pid, child.state, child.ready_fd = pid, "starting", read_fd
         child.started_at = time.monotonic()
-        self._selector.register(read_fd, selectors.EVENT_READ, lambda: self._heard_from(child))
+        self._selector.register(read_fd, selectors.EVENT_READ, lambda: self._read_from(child))
 
     def _run_child(self, program: Program, parent_pid: int, ready_fd: int) -> None:
         """Everything a child does; it never returns into the parent's code."""
@@ -267,14 +267,14 @@ class Supervisor:
             self._sockets[address].close()
         return {address: self._sockets[address] for address in program.addresses}
 
-    def _heard_from(self, child: _Child) -> None:
+    def _read_from(self, child: _Child) -> None:
         """The first word of a child, or the end of its pipe when it died before that."""
-        heard = os.read(child.ready_fd, len(REFUSAL) + REFUSAL_BYTES)
+        received = os.read(child.ready_fd, len(REFUSAL) + REFUSAL_BYTES)
         self._forget_ready_fd(child)
-        if not heard or child.state != "starting":
+        if not received or child.state != "starting":
             return
-        if heard.startswith(REFUSAL):
-            self._refused(heard.removeprefix(REFUSAL).decode("utf-8", "replace").split("\n"))
+        if received.startswith(REFUSAL):
+            self._refused(received.removeprefix(REFUSAL).decode("utf-8", "replace").split("\n"))
             return
         child.state = "ready"
         if child.restarts:

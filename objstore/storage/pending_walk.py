@@ -95,12 +95,12 @@ def _read_newest(files: list[tuple[Timestamp, str]], window: Window) -> None:
     """Of one hash, the newest first. A row tells of all that was stored up to its data; a POST's data is older than the
     POST, and a PUT that came in between, later than the POST, has a row that is needed. What cannot be read supersedes
     nothing."""
-    told_until: Timestamp | None = None
+    reported_until: Timestamp | None = None
     for timestamp, path in files:
-        if told_until is not None and timestamp <= told_until:
+        if reported_until is not None and timestamp <= reported_until:
             window.superseded.append(path)
         else:
-            told_until = _read(path, timestamp, window) or told_until
+            reported_until = _read(path, timestamp, window) or reported_until
 
 
 def _parsed(name: str) -> tuple[str, Timestamp] | None:

@@ -132,7 +132,7 @@ NO_DATABASE = Digest("", "")
 _POLICY = title(POLICY_INDEX)
 _ANSWERED = (CHANGED, WRITTEN)
 _WITHOUT_VOTE = {200: 203, 404: 410}
-_WITH_VOTE = {str(told): status for status, told in _WITHOUT_VOTE.items()}
+_WITH_VOTE = {str(on_line): status for status, on_line in _WITHOUT_VOTE.items()}
 
 
 def question_line(target: str, headers: Iterable[tuple[str, str]]) -> str:

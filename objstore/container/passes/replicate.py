@@ -55,9 +55,12 @@ class Containers:
     def may_go(self, connection: sqlite3.Connection) -> bool:
         """The account must have heard of the deletion."""
         info = read_info(connection)
-        told = (info.reported_put_timestamp, info.reported_delete_timestamp)
+        reported = (info.reported_put_timestamp, info.reported_delete_timestamp)
         counts = (info.reported_object_count, info.reported_bytes_used)
-        return told == (info.put_timestamp, info.delete_timestamp) and counts == (info.object_count, info.bytes_used)
+        return reported == (info.put_timestamp, info.delete_timestamp) and counts == (
+            info.object_count,
+            info.bytes_used,
+        )
 
     def settle(self, database: Database) -> None:
         """Have the directory of synced containers say what the metadata says now."""

@@ -16,7 +16,7 @@ from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.expiries import Expiries
-from objstore.object.update import NOTHING_TOLD, Replicas, Report, Told, cause_of, container_replicas
+from objstore.object.update import NO_MORE_HEADERS, MoreHeaders, Replicas, Report, cause_of, container_replicas
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.storage.layout import ObjectAddress
 from objstore.wire.container_update import ContainerUpdate
@@ -46,12 +46,12 @@ class DeleteHandler:
                     request, path, address, timestamp, container_replicas(request, path), is_again=True
                 )
             return refusal
-        told = self._write(request, path, address, stored, timestamp)
+        more = self._write(request, path, address, stored, timestamp)
         is_gone = isinstance(stored, Absent) or (
             if_delete_at_s is None and stored.is_expired(self._context.clock.now())
         )
         own = vote | self._context.primaries(address)
-        return _answer(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.NO_CONTENT, stored, timestamp, {**told, **own})
+        return _answer(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.NO_CONTENT, stored, timestamp, {**more, **own})
 
     def _refusal(
         self, address: ObjectAddress, stored: StoredObject | Absent, timestamp: Timestamp, if_delete_at_s: int | None
@@ -64,8 +64,8 @@ class DeleteHandler:
                 return _answer(HTTPStatus.NOT_FOUND, stored, stored.timestamp)
             return None
         if stored.data_timestamp >= timestamp:
-            told = {TYPE: stored.headers.get(CONTENT_TYPE, ""), **_later(stored, timestamp)}
-            return refused(Conflict(address.name, stored.data_timestamp), told)
+            more = {TYPE: stored.headers.get(CONTENT_TYPE, ""), **_later(stored, timestamp)}
+            return refused(Conflict(address.name, stored.data_timestamp), more)
         if if_delete_at_s is not None and stored.delete_at_s != if_delete_at_s:
             return plain(HTTPStatus.PRECONDITION_FAILED, "X-If-Delete-At and X-Delete-At do not match")
         return None
@@ -77,7 +77,7 @@ class DeleteHandler:
         address: ObjectAddress,
         stored: StoredObject | Absent,
         timestamp: Timestamp,
-    ) -> Told:
+    ) -> MoreHeaders:
         part_power, is_own = next_part_power(request.header), is_promised(request.header)
         engine = self._context.engine
         replicas = container_replicas(request, path)
@@ -102,17 +102,19 @@ class DeleteHandler:
         replicas: Replicas,
         *,
         is_again: bool = False,
-    ) -> Told:
+    ) -> MoreHeaders:
         """The row for the container."""
         row = ContainerUpdate("DELETE", *path.of_object, address.policy_index, timestamp, cause=cause_of(request))
         reports = [Report(row, replicas)]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=is_again)
 
 
-def _answer(status: int, stored: StoredObject | Absent, timestamp: Timestamp, told: Told = NOTHING_TOLD) -> Response:
+def _answer(
+    status: int, stored: StoredObject | Absent, timestamp: Timestamp, more: MoreHeaders = NO_MORE_HEADERS
+) -> Response:
     content_type = "" if isinstance(stored, Absent) else stored.headers.get(CONTENT_TYPE, "")
     headers = {CHANGED: timestamp.internal, TYPE: content_type}
-    return plain(status, headers={**headers, **_later(stored, timestamp), **told})
+    return plain(status, headers={**headers, **_later(stored, timestamp), **more})
 
 
 def _later(stored: StoredObject | Absent, timestamp: Timestamp) -> dict[str, str]:

@@ -16,7 +16,7 @@ from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.expiries import Expiries, parse_delete_at
-from objstore.object.update import NOTHING_TOLD, Replicas, Report, Told, cause_of, container_replicas
+from objstore.object.update import NO_MORE_HEADERS, MoreHeaders, Replicas, Report, cause_of, container_replicas
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.merge import MANIFEST, MANIFEST_AT
@@ -48,21 +48,21 @@ class PostHandler:
         content_type, typed_at = _content_type(request, stored, timestamp)
         replicas = container_replicas(request, path)
         if stored.timestamp >= timestamp and typed_at <= stored.content_type_timestamp:
-            told = NOTHING_TOLD
+            more = NO_MORE_HEADERS
             if stored.timestamp == timestamp:
                 # This very POST, whose row some have not taken.
-                told = self._report(
+                more = self._report(
                     request, path, address, stored, timestamp, content_type, typed_at, None, replicas, is_again=True
                 )
-            return refused(Conflict(address.name, stored.timestamp), told)
+            return refused(Conflict(address.name, stored.timestamp), more)
         with self._context.change(request, address.device) as change:
             change.begin()
             with self._context.updates.announced(replicas):
                 self._write(request, address, stored, timestamp, content_type, typed_at)
-            told = self._report(
+            more = self._report(
                 request, path, address, stored, timestamp, content_type, typed_at, delete_at_s, replicas
             )
-        return _accepted(stored, content_type, {**told, **own, **self._context.primaries(address)})
+        return _accepted(stored, content_type, {**more, **own, **self._context.primaries(address)})
 
     def _write(
         self,
@@ -100,7 +100,7 @@ class PostHandler:
         replicas: Replicas,
         *,
         is_again: bool = False,
-    ) -> Told:
+    ) -> MoreHeaders:
         queued: tuple[Report, ...] = ()
         if timestamp > stored.timestamp:
             queued = self._expiries.changed(
@@ -149,9 +149,9 @@ def _manifest(request: Request, stored: StoredObject, timestamp: Timestamp) -> d
     return {name: stored.headers[name] for name in (MANIFEST, MANIFEST_AT) if name in stored.headers}
 
 
-def _accepted(stored: StoredObject, content_type: str, told: Told) -> Response:
+def _accepted(stored: StoredObject, content_type: str, more: MoreHeaders) -> Response:
     headers = {TYPE: content_type}
     headers.update(
         (name, value) for name, value in stored.headers.items() if name.startswith(_SYSMETA) and name != CRC_HEADER
     )
-    return plain(HTTPStatus.ACCEPTED, headers={**headers, **told})
+    return plain(HTTPStatus.ACCEPTED, headers={**headers, **more})

@@ -23,13 +23,13 @@ class PromiseHandler:
         _, address = context.locate_for_change(request)
         if request.header("x-timestamp") is None:
             return self._survey(address)
-        stamp, told = request.timestamp(), context.vote(address) | context.primaries(address)
+        stamp, own = request.timestamp(), context.vote(address) | context.primaries(address)
         if is_withdrawn(request.header):
             context.threads.run_short(address.device, context.engine.withdraw, address, stamp)
         else:
             context.threads.run_short(address.device, context.engine.promise, address, stamp, *seen_in(request.header))
-            told |= unkept_headers(each for each in context.engine.unkept(address) if not each.is_held)
-        return Response(HTTPStatus.NO_CONTENT, told)
+            own |= unkept_headers(each for each in context.engine.unkept(address) if not each.is_held)
+        return Response(HTTPStatus.NO_CONTENT, own)
 
     def _survey(self, address: ObjectAddress) -> Response:
         # First: a write gets its name before its promise goes, so that one of the two is found.

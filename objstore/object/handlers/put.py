@@ -24,7 +24,7 @@ from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.expiries import Expiries, parse_delete_at
 from objstore.object.intake import Intake
-from objstore.object.update import Replicas, Report, Told, cause_of, container_replicas
+from objstore.object.update import MoreHeaders, Replicas, Report, cause_of, container_replicas
 from objstore.runtime import green
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
@@ -96,9 +96,9 @@ class PutHandler:
                     is_own = is_promised(request.header) or is_promised(received.footers.get)
                     self._commit(request, body, upload.timestamp, headers, is_own)
                 size = body.intake.size
-            told = self._report(request, upload, replaced.delete_at_s, headers, received.footers, size, replicas)
+            more = self._report(request, upload, replaced.delete_at_s, headers, received.footers, size, replicas)
         own = vote | self._context.primaries(upload.address)
-        return plain(HTTPStatus.CREATED, headers={"etag": f'"{received.etag}"', **replaced.later, **told, **own})
+        return plain(HTTPStatus.CREATED, headers={"etag": f'"{received.etag}"', **replaced.later, **more, **own})
 
     def _commit(
         self, request: Request, body: _Body, timestamp: Timestamp, headers: dict[str, str], is_own: bool
@@ -165,7 +165,7 @@ class PutHandler:
                 headers[name] = value
         return headers
 
-    def _report_again(self, request: Request, upload: _Upload, stored: StoredObject) -> Told:
+    def _report_again(self, request: Request, upload: _Upload, stored: StoredObject) -> MoreHeaders:
         """Rows of the very object that is stored already, for servers that its first PUT did not name, or did not live
         to tell (proxy/takeover.py)."""
         upload = upload._replace(delete_at_s=stored.delete_at_s)
@@ -183,7 +183,7 @@ class PutHandler:
         replicas: Replicas,
         *,
         is_again: bool = False,
-    ) -> Told:
+    ) -> MoreHeaders:
         """Rows for the expiry queue and the container."""
         path = upload.path
         queued = self._expiries.changed(
@@ -204,11 +204,11 @@ class _Body:
     """Receives the body of one PUT, with its footers if it has any."""
 
     def __init__(
-        self, context: ObjectContext, request: Request, upload: _Upload, told_early: Mapping[str, str]
+        self, context: ObjectContext, request: Request, upload: _Upload, interim_headers: Mapping[str, str]
     ) -> None:
-        """told_early: headers for the 100 Continue."""
+        """interim_headers: headers for the 100 Continue."""
         self._request = request
-        self._told_early = told_early
+        self._interim_headers = interim_headers
         self._framing = framing_of(request.header)
         self._crc_of_copy = None if self._framing else _crc_of_copy(request)
         self.intake = Intake(
@@ -233,7 +233,7 @@ class _Body:
             self.intake.copy(self._request.body)
             return self._check({})
         offers = Offers(commit=framing.has_commit, footers=True, crc=framing.has_crc, targets=framing.has_crc)
-        early = [*self._told_early.items()] if framing.has_crc else []
+        early = [*self._interim_headers.items()] if framing.has_crc else []
         self._request.body.continue_with([*offers.headers(), *early])
         source = FramedBody(self._request.body, framing)
         self.intake.copy(source)

@@ -40,17 +40,17 @@ class ReadHandler:
 
     def __call__(self, request: Request) -> Response:
         _, address = self._context.locate(request)
-        told = self._context.vote(address) | self._context.primaries(address)
+        own = self._context.vote(address) | self._context.primaries(address)
         stored = self._context.engine.open(address)
         if isinstance(stored, Absent):
-            return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | told)
+            return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
         try:
             response = self._answer(request, stored)
         except BaseException:
             stored.close()
             raise
-        if told:
-            response.headers |= told
+        if own:
+            response.headers |= own
         if isinstance(response.body, bytes):
             stored.close()
         return response

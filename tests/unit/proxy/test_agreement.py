@@ -23,7 +23,7 @@ def heard(count, *answers, voteless=()):
     agreement = Agreement(count)
     for primary, times in enumerate(answers):
         if times is not None:
-            agreement.hear(primary, times, set(range(primary + 1)) - set(voteless))
+            agreement.record(primary, times, set(range(primary + 1)) - set(voteless))
     return agreement
 
 
@@ -130,9 +130,9 @@ def test_no_majority_misses_what_another_one_has_acknowledged(count, writes):
     for asked in combinations(range(count), count // 2 + 1):
         agreement = Agreement(count)
         for each in asked:
-            agreement.hear(each, copies[each], set(range(count)))
+            agreement.record(each, copies[each], set(range(count)))
         holders = levelled(agreement)
         if bodies[-1]:
-            answer = agreement._heard[holders[0]]
+            answer = agreement._copies[holders[0]]
             assert answer.data >= Timestamp(bodies[-1])
             assert answer.touched >= Timestamp(posts[-1]) or answer.data > Timestamp(posts[-1]) or not answer.is_there

@@ -34,7 +34,7 @@ BEFORE, AFTER = (A, B, C), (A, B, D)
 def test_who_has_a_vote(answers, expected, order):
     voters = Voters()
     for number, headers in list(answers.items())[::order]:
-        voters.hear(Node(make_device(number), index=number), headers)
+        voters.record(Node(make_device(number), index=number), headers)
     assert voters.indexes == expected
 
 
