@@ -17,6 +17,7 @@ from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers
 from objstore.proxy.write import WriteReply
+from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.wire.update_targets import CONTAINER, LISTED, Target, decode, encode, taken_of, targets_of
 
@@ -42,16 +43,28 @@ def is_in_doubt(
 
 
 def is_brought(
-    services: Services, place: Place, rows: Place, method: str, headers: Headers, etag: str, *, use_replication: bool
+    services: Services,
+    place: Place,
+    rows: Place,
+    stored: Collection[Node],
+    method: str,
+    headers: Headers,
+    etag: str,
+    *,
+    use_replication: bool,
 ) -> bool:
-    """Whether a majority of the container's servers has the row after all. place: of the object. headers: of the write.
+    """Whether a majority of the container's servers has the row after all.
+
+    place: of the object.
+    stored: who has done the write. They are asked first: another one may be frozen, and hold it up for node_timeout.
+    headers: of the write.
     etag: of the body that it had: a server that has the object no more must not take the empty one for it."""
     targets = targets_of(rows.primaries, rows.partition, use_replication=use_replication)
     own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
     again = BackendRequest(method, place.path, [*headers, *own])
     for pause_s in _PAUSES_S:
         green.sleep(pause_s)
-        for node in place.primaries:
+        for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
             exchange = services.caller.start(node, again, use_replication=use_replication)
             deadline_s = green.monotonic() + place.settings.node_timeout
             if exchange.failure is None and not wait_for_some([exchange], deadline_s):

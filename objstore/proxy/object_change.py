@@ -82,8 +82,8 @@ class Changes:
         if not is_in_doubt(services, write.replicas.requests, write.replies, rows):
             return True
         headers = [*self.headers(change, Turn(stamp)), (_CLEANS, "f")]
-        method, replicated = change.request.method, change.is_replicated
-        return is_brought(services, change.place, rows, method, headers, etag, use_replication=replicated)
+        method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
+        return is_brought(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 
     def headers(self, change: Change, turn: Turn | None = None) -> Headers:
         """turn: of the write, where its date is not that of the change."""

@@ -105,6 +105,17 @@ def test_rows_are_sent_again_to_who_was_slow(nodes, proxy, primaries, write, sta
     assert listed(proxy) == expected.get(write, expected[put])
 
 
+@pytest.mark.parametrize("index", range(3))
+def test_who_has_not_done_the_write_is_not_waited_for_again(nodes, proxy, primaries, index):
+    away = proxy.app._services.object_place(0, "AUTH_a", "c", "o").primaries[index].id
+    refuse_rows(nodes, primaries, times=2)
+    refuses_row = nodes.refuses
+    nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", away) or refuses_row(kind, node, environ)
+    assert put(proxy) == 201
+    asked = [node for kind, node, method, *_ in nodes.seen if (kind, method) == ("object", "PUT")]
+    assert len(asked) > len(set(asked)) and asked.count(away) == 1
+
+
 def test_where_reads_are_not_strong_it_is_left_to_the_updater(nodes, primaries):
     refuse_rows(nodes, primaries[:2])
     assert put(nodes.proxy(consistency="available")) == 201
