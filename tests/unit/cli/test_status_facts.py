@@ -140,8 +140,8 @@ def test_looking_loads_no_code_of_servers_and_no_hub(directory):
     """What made status slow: every module that the files name, and what nodes of several machines say to each other."""
     code = (
         "import pathlib, sys; from objstore.cli import status; from objstore.cluster.directory import ClusterDirectory;"
-        "facts = status.cluster_status(ClusterDirectory(pathlib.Path(sys.argv[1])), {'processes': []}).facts;"
-        "assert facts.disks, facts;"
+        "found = status.status_json(ClusterDirectory(pathlib.Path(sys.argv[1])), {'processes': []});"
+        "assert found['consistency'], found;"
         "heavy = ('eventlet', 'objstore.object', 'objstore.proxy', 'objstore.cluster.agent');"
         "print(*{name for name in sys.modules if name.startswith(heavy)})"
     )
