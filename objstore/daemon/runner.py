@@ -9,8 +9,9 @@ ours under the daemon's name (`objstore status` reads it):
     {"state": "waiting", "started": 1795238410.2, "elapsed": 0.5, "jobs": 12, "failures": 0, "is_complete": true,
      "counts": {"success": 12}, "passes": 7, "failed_passes": 0, "interval": 30.0, "pid": 4711,
      "totals": {"jobs": 84, "success": 84}}
-state: "running" (the other values are then those of the pass before; "done": jobs so far) or "waiting". Where several
-processes do the pass, each has an entry, NAME #0 and so on. totals: of all passes, whatever process did them.
+state: "running", said of the first pass and of one that takes more than BRIEF_S (the other values are then those of the
+pass before; "done": jobs so far), or "waiting". Where several processes do the pass, each has an entry, NAME #0 and so
+on. totals: of all passes, whatever process did them.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ BACKLOG = 512
 BACK_OFF_MAX_S = 600.0
 FIRST_PASS_MAX_S = 10.0
 """The first pass begins at a random moment before this, or within the interval if that is shorter."""
+BRIEF_S = 1.0
 PROGRESS_INTERVAL_S = 10.0
 PAUSE_MIN_S = 0.05
 TELL_AGAIN_S = 5.0
@@ -95,6 +97,8 @@ class Runner(Generic[J]):
         self._cpu_s = cpu_s
         self._cpu_pace = Pace(0.0)
         self._threads = green.ThreadPool(1)
+        self._reporting = green.ThreadPool(1)
+        """Another thread: a pass that hangs on a disk is reported, too."""
         self._workers: list[green.Task] = []
         self._busy = 0
         self._is_stopping = False
@@ -130,9 +134,12 @@ class Runner(Generic[J]):
     def run_once(self, scope: Scope = EVERYTHING) -> PassReport:
         """One pass over everything in scope; what came of it. Raises nothing that a pass or a job raises."""
         tally = _Tally(self._clock)
-        self._tell_progress("running", tally)
-        scope = self._narrowed(scope)
-        is_drawn = self._run_jobs(scope, tally)
+        announcing = green.spawn(self._announce, tally)
+        try:
+            scope = self._narrowed(scope)
+            is_drawn = self._run_jobs(scope, tally)
+        finally:
+            announcing.kill()
         report = tally.report(is_drawn and not self._is_stopping)
         self._ended(report, scope, has_failed_wholly=not is_drawn or tally.has_failed_wholly)
         return report
@@ -149,6 +156,11 @@ class Runner(Generic[J]):
             task.kill()
 
     # One pass
+
+    def _announce(self, tally: _Tally) -> None:
+        """That a pass runs. At rest most are over at once, and saying so twice would cost as much as they do."""
+        green.sleep(0.0 if self._last is None else BRIEF_S)
+        self._tell_progress("running", tally)
 
     def _narrowed(self, scope: Scope) -> Scope:
         """A scope without what other processes do. None of them does a disk that cannot be listed."""
@@ -334,7 +346,7 @@ class Runner(Generic[J]):
         if directory is None:
             return
         try:
-            self._threads.run(recon.change, recon.recon_file(directory, kind), entries_of)
+            self._reporting.run(recon.change, recon.recon_file(directory, kind), entries_of)
             self._unreported.pop(kind, None)
         except OSError as error:
             # Work does not depend on who watches it.

@@ -22,9 +22,9 @@ class ConnectionPool:
 
     _all: ClassVar[weakref.WeakSet[ConnectionPool]] = weakref.WeakSet()
 
-    def __init__(self, idle_per_address: int = 32, idle_s: float = 20.0, dial: Dial | None = None) -> None:
-        """idle_s: less than the servers' keep-alive timeout, so that the pool lets go first. dial: instead of plain TCP
-        to the address (http/dial.py)."""
+    def __init__(self, idle_per_address: int = 32, idle_s: float = 45.0, dial: Dial | None = None) -> None:
+        """idle_s: less than the servers' keep-alive timeout, so that the pool lets go first; more than lies between
+        two passes of a replicator. dial: instead of plain TCP to the address (http/dial.py)."""
         self._all.add(self)
         self._dial = dial
         self._idle_per_address = idle_per_address

@@ -139,6 +139,19 @@ def test_recon_has_the_totals_of_all_passes_whatever_process_did_them(tmp_path):
     assert recon.read(tmp_path / "daemons.recon")["object-tester"]["totals"] == {"jobs": 6, "success": 12}
 
 
+def test_a_later_pass_is_said_to_run_once_it_takes_a_while(tmp_path, monkeypatch):
+    def state():
+        return recon.read(tmp_path / "daemons.recon")["object-tester"]["state"]
+
+    states = []
+    works = iter([lambda: None, lambda: states.append(state()), lambda: until(lambda: state() == "running")])
+    runner = make_runner(ListedPass(jobs("a"), lambda job: next(works)()), recon_directory=tmp_path)
+    for brief_s in (PATIENCE_S, PATIENCE_S, 0.01):
+        monkeypatch.setattr(runner_module, "BRIEF_S", brief_s)
+        assert runner.run_once().is_complete
+    assert states == ["waiting"] and state() == "waiting"
+
+
 def test_a_pass_over_a_part_says_nothing_to_recon(tmp_path):
     listed = ListedPass(jobs("a"), entries={"object_tester_sweep": 1.5})
     make_runner(listed, tmp_path).run_once(Scope(policies=frozenset({1})))
