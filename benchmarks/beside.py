@@ -14,6 +14,7 @@ Wanted: GET of 4 KiB at most 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; P
 from __future__ import annotations
 
 import argparse
+import operator
 import shutil
 import statistics
 import sys
@@ -179,11 +180,12 @@ def _open_in(process: Path) -> set[str]:
 
 
 def row(case: Case, found: Sequence[Sequence[tuple[float, float]]], is_local: bool) -> str:
-    """found: of each way to ask, the peer's first, the runs."""
-    values = [statistics.median(run[0 if is_local else 1] for run in runs) for runs in found]
-    peer, own, storage = values
-    figures = f"{peer:.2f} | {own:.2f} | {own / peer:.2f} | {storage:.2f} | {storage / peer:.2f}"
-    return f"| {case.title} | {figures} | {case.wanted:.1f} |"
+    """found: of each way to ask, the peer's first, the runs. A ratio is the median of those of single turns."""
+    peer, *others = ([run[0 if is_local else 1] for run in runs] for runs in found)
+    figures = [statistics.median(peer)]
+    for own in others:
+        figures += statistics.median(own), statistics.median(map(operator.truediv, own, peer))
+    return f"| {case.title} | {' | '.join(f'{each:.2f}' for each in figures)} | {case.wanted:.1f} |"
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -1,6 +1,6 @@
 """What the S3 API adds to a request, beside the Storage API on the same cluster and in turns: CPU time of all servers.
 
-    python -m benchmarks.s3 [--scale 0.3] [--rows 1000000] [--dir DIR] [--only get-4k,listing] [--json]
+    python -m benchmarks.s3 [--scale 0.3] [--runs 5] [--rows 1000000] [--dir DIR] [--only get-4k,listing] [--json]
 
 Requests are signed in their headers by version 4, as clients do it by default: with the SHA-256 of a body and its
 CRC32. Wanted: a GET or PUT of 4 KiB at most 1.2 times the Storage API's, a page of 1,000 keys 1.5 times its JSON,
@@ -40,7 +40,6 @@ from tests.s3.signing import Signer, unsigned_chunks
 from tests.support.cluster import Cluster, like_a_newcomers
 from tests.support.s3 import signed_headers
 
-RUNS = 5
 _PATIENCE_S = 600.0
 _VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 CONNECTIONS = 8
@@ -62,10 +61,11 @@ class Case:
 
 
 class Site:
-    def __init__(self, cluster: Cluster, scale: float) -> None:
+    def __init__(self, cluster: Cluster, scale: float, runs: int = 5) -> None:
         self.cluster = cluster
         self._login = cluster.login()
         self._scale = scale
+        self._runs = runs
         host = "{}:{}".format(*cluster.address)
         self._host = ("Host", host)
         self._signer = Signer(KEY, cluster.key(KEY))
@@ -137,20 +137,20 @@ class Site:
         return self.measured(Case("versions", "GET", lambda _: [ours] * pages, lambda _: [theirs] * pages))
 
     def measured(self, case: Case) -> dict[str, float]:
-        """CPU time of all servers and median latency, per request; of the Storage API and S3 in turns."""
+        """CPU time of all servers and median latency, per request; of the Storage API and S3 in turns. The ratio is the
+        median of those of single turns: many short ones even out a machine whose speed changes."""
         cpu: dict[str, list[float]] = {"storage": [], "s3": []}
         p50: dict[str, list[float]] = {"storage": [], "s3": []}
-        for number in range(RUNS):
+        for number in range(self._runs):
             for api, load in (("storage", self.storage), ("s3", self.s3)):
                 targets = (case.storage if api == "storage" else case.s3)(number)
                 used_ms, outcome = self._one(load(case.method, targets, case.body))
                 cpu[api].append(used_ms)
                 p50[api].append(outcome.percentile(50) * 1000)
-        storage_ms, s3_ms = statistics.median(cpu["storage"]), statistics.median(cpu["s3"])
         return {
-            "storage CPU-ms": storage_ms,
-            "S3 CPU-ms": s3_ms,
-            "ratio": s3_ms / storage_ms,
+            "storage CPU-ms": statistics.median(cpu["storage"]),
+            "S3 CPU-ms": statistics.median(cpu["s3"]),
+            "ratio": statistics.median(s3 / storage for storage, s3 in zip(*cpu.values(), strict=True)),
             "storage p50 ms": statistics.median(p50["storage"]),
             "S3 p50 ms": statistics.median(p50["s3"]),
         }
@@ -257,6 +257,7 @@ def names(rows: int) -> list[str]:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.s3")
     parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run")
+    parser.add_argument("--runs", type=int, default=5, help="turns of each small request")
     parser.add_argument("--rows", type=int, default=1_000_000, help="names in the bucket that is listed")
     parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made")
     parser.add_argument("--only", default="", help="cases whose names begin so, separated by commas")
@@ -270,7 +271,7 @@ def main() -> int:
             cluster.init()
             add_listing(ClusterDirectory(folder / "cluster"), LISTED, names(options.rows))
             cluster.start("--no-daemons")
-            site = Site(cluster, options.scale)
+            site = Site(cluster, options.scale, options.runs)
             results = {}
             for case in site.cases(options.rows):
                 if not wanted or case.name.startswith(wanted):
