@@ -17,7 +17,10 @@ from urllib.parse import quote
 
 from tests.support.cluster import PATIENCE_S, Cluster, until
 
-_LEFT_OUT = frozenset({"connection", "content-length", "date", "x-openstack-request-id", "x-trans-id"})
+_LEFT_OUT = frozenset(
+    {"connection", "content-length", "date", "x-objstore-consistency", "x-openstack-request-id", "x-trans-id"}
+)
+"""What is about a request or the proxy that answers it, not about what is stored."""
 _BODY_MAX = 4096
 """Of a longer one the MD5 is kept."""
 _QUIET_S = 10.0
