@@ -17,7 +17,7 @@ from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
 from objstore.http.environ import FINISH, NOTE, Environ, Note, WSGIApp, outcome_of
 from objstore.http.framing import LAST_CHUNK, chunk_head
 from objstore.http.head import FIELD_NAME, RequestHead, encode_lines, head_bytes
-from objstore.http.input import RequestInput
+from objstore.http.input import CONTINUE, RequestInput
 from objstore.http.lines import LineAnswers
 from objstore.http.sink import ClientSink
 from objstore.http.status import HTTPStatus, status_line
@@ -237,13 +237,21 @@ class Exchange:
                 closes = True
         if not has_date:
             lines.append(f"Date: {http_date()}")
+        interim = b""
+        if self._head.expects_continue and self._head.content_length == 0:
+            # botocore, and so the aws command, remembers a final answer that came in place of a 100, and misreads the
+            # next one on that connection. A refusal gets no 100, which would tell a proxy to count on this server.
+            if status.startswith("2"):
+                interim = CONTINUE
+            else:
+                closes = True
         self._may_keep = self._may_keep and not closes and not self._host.is_draining and self._request_can_end()
         if not self._may_keep:
             lines.append("Connection: close")
         elif "keep-alive" in self._head.fields.get("HTTP_CONNECTION", "").lower():
             # HTTP/1.0 needs to hear it; some clients of 1.1 that say it wait for it as well.
             lines.append("Connection: keep-alive")
-        self._sink.begin(encode_lines(lines), length if self._has_body else None)
+        self._sink.begin(interim + encode_lines(lines), length if self._has_body else None)
 
     def _request_can_end(self) -> bool:
         """Whether what is unread of the request can be passed over. A client that waits for its 100 may or may not

@@ -16,7 +16,7 @@ __all__ = ["RequestInput"]
 
 _PIECE_BYTES = 65536
 _LINE_BYTES = 65536
-_CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
+CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 _NO_BODY = BodyReader(cast(BodyStream, None), LengthDecoder(0), b"")
 """Shared by all requests that have none: it never touches a stream."""
 T = TypeVar("T")
@@ -150,5 +150,5 @@ class RequestInput:
 
     def _send_continue(self) -> None:
         headers = self._continue_headers
-        data = head_bytes("HTTP/1.1 100 Continue", headers) if headers else _CONTINUE
+        data = head_bytes("HTTP/1.1 100 Continue", headers) if headers else CONTINUE
         self._stream.send(data, self._timeout_s)

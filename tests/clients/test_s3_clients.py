@@ -79,6 +79,17 @@ def test_aws_copies_moves_and_signs(cluster, tmp_path):
     aws.remove("by-aws")
 
 
+def test_aws_uploads_parts_on_connections_that_have_carried_empty_files(cluster, tmp_path):
+    (tmp_path / "tree").mkdir()
+    for number in range(30):
+        (tmp_path / "tree" / f"empty{number}").touch()
+    (tmp_path / "tree" / "large").write_bytes(bytes(9 * MIB))
+    aws = s3.Aws(cluster, tmp_path)
+    aws.make_bucket("after-empty")
+    finish(aws.start_upload(tmp_path / "tree", "after-empty"))
+    assert cluster.request("HEAD", "/after-empty/large")[1]["content-length"] == str(9 * MIB)
+
+
 def test_aws_gets_temporary_keys(cluster, tmp_path):
     aws = s3.Aws(cluster, tmp_path)
     assert json.loads(aws.command.output(["sts", "get-caller-identity"]))["Account"] == "admin"

@@ -338,6 +338,15 @@ def test_100_continue_is_not_sent_for_a_body_that_nobody_reads():
     assert answer.startswith(b"HTTP/1.1 409 Conflict\r\n")
 
 
+@pytest.mark.parametrize(
+    ("status", "begins", "closes"),
+    [("201 Created", b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 201 ", False), ("409 Conflict", b"HTTP/1.1 409 ", True)],
+)
+def test_who_expects_a_100_for_an_empty_body_gets_one_or_a_new_connection(status, begins, closes):
+    answer = answer_of(answering(status), put(b"", b"Content-Length: 0", b"Expect: 100-continue"))
+    assert answer.startswith(begins) and (b"Connection: close" in answer) == closes
+
+
 def test_100_continue_may_carry_headers_and_a_second_chunk_sequence_follows():
     """Two-phase commit speaks two 100s and two chunked bodies in one request."""
 
