@@ -28,6 +28,8 @@ def client_context(
     # PARTIAL_CHAIN lets a chain end at any certificate in ca_file, such as an intermediate authority. It accepts more,
     # never less, so that all versions accept what any of them does.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    # Early releases of 3.11, Debian 12's among them, take a connection that was cut for one that has ended.
+    context.options &= ~getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
     if is_insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
