@@ -15,7 +15,7 @@ from objstore.ring.fileformat import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.fs import Fs
 from objstore.runtime.votes import Votes, withhold
-from tests.support.storage_nodes import STRONG, Away, StorageNodes
+from tests.support.storage_nodes import Away, StorageNodes
 
 CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 
@@ -23,7 +23,7 @@ CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
     monkeypatch.setattr(catching_up, "RING_KNOWN_S", 0.0)
-    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, consistency="strong") as running:
         yield running
 
 
