@@ -8,7 +8,9 @@ from objstore.http import environ as keys
 from objstore.http.environ import BucketNames
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
+from objstore.s3 import tags
 from objstore.s3.access.new import new_bucket_headers
+from objstore.s3.access.settings import pieces_of
 from objstore.s3.call import Call
 from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
@@ -62,13 +64,7 @@ def create(call: Call) -> Response:
     bucket, account = call.bucket, call.signed.key.account
     check_new_bucket(bucket)
     body = call.body()
-    if body:
-        configuration = parsed(body, "CreateBucketConfiguration")
-        others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint"})
-        if others:
-            raise unserved(f"{', '.join(others)} of a new bucket")
-        _check_location(call, text_in(configuration, "LocationConstraint") or "")
-    headers = new_bucket_headers(call)
+    headers = new_bucket_headers(call, _configured(call, body) if body else {})
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
     owner = account if names is None else names.claim(call.environ, bucket, account)
     if owner is None:
@@ -87,6 +83,20 @@ def create(call: Call) -> Response:
             raise call.failure(answer)
         answer.discard()
     return Response(HTTPStatus.OK, {"location": f"/{bucket}"})
+
+
+def _configured(call: Call, body: bytes) -> dict[str, str]:
+    """The system metadata that the document of CreateBucket asks for. Raises S3Error."""
+    configuration = parsed(body, "CreateBucketConfiguration")
+    others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
+    if others:
+        raise unserved(f"{', '.join(others)} of a new bucket")
+    _check_location(call, text_in(configuration, "LocationConstraint") or "")
+    sets = configuration.findall("Tags")
+    if len(sets) > 1:
+        raise S3Error("MalformedXML", "CreateBucketConfiguration has one element Tags at most.")
+    wanted = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
+    return pieces_of(tags.OF_BUCKET, tags.text(wanted)) if wanted else {}
 
 
 def _check_rights(call: Call, account: str) -> None:

@@ -14,6 +14,7 @@ import unicodedata
 from collections.abc import Iterable, Mapping
 from itertools import count, takewhile
 from urllib.parse import parse_qsl, quote
+from xml.etree.ElementTree import Element
 
 from objstore.core.headers import environ_key
 from objstore.s3.documents import Content, document, parsed
@@ -34,15 +35,19 @@ _RESERVED = "aws:"
 
 def of_document(body: bytes, most: int) -> Tags:
     """The set in a request's document. Raises S3Error."""
-    root = parsed(body, "Tagging")
-    sets = root.findall("TagSet")
+    sets = parsed(body, "Tagging").findall("TagSet")
     if len(sets) != 1:
         raise S3Error("MalformedXML", "Tagging has one TagSet.")
+    return of_element(sets[0], most)
+
+
+def of_element(element: Element, most: int) -> Tags:
+    """The set in a TagSet, or in the Tags of a new bucket. Raises S3Error."""
     pairs = []
-    for tag in sets[0]:
+    for tag in element:
         keys, values = tag.findall("Key"), tag.findall("Value")
         if tag.tag != "Tag" or len(keys) != 1 or len(values) != 1:
-            raise S3Error("MalformedXML", "TagSet has elements Tag, each with one Key and one Value.")
+            raise S3Error("MalformedXML", f"{element.tag} has elements Tag, each with one Key and one Value.")
         pairs.append((keys[0].text or "", values[0].text or ""))
     return checked(pairs, most)
 

@@ -2,7 +2,7 @@
 
 Terraform is no package of Debian, and its licence is not for everybody: who has it runs this, nobody gets it installed.
 Nor is the provider hashicorp/aws downloaded. It is taken from where Terraform looks for copies of providers, or from
-the directory that OBJSTORE_TERRAFORM_PLUGINS names.
+the directory that OBJSTORE_TERRAFORM_PLUGINS names; conda-forge's terraform-provider-aws has one, PREFIX/plugins.
 """
 
 import json
@@ -33,6 +33,9 @@ terraform {
 
 provider "aws" {
   s3_use_path_style = true
+  # Who knows the account's id asks S3 Control for a bucket's tags, at a host of that name (provider 6.23 and later).
+  skip_requesting_account_id  = true
+  skip_credentials_validation = true
 }
 
 variable "text" {
@@ -133,6 +136,8 @@ def terraform(cluster, tmp_path):
     )
     # Whatever else the provider may want to ask is asked of the cluster, too: the endpoint is that of all services.
     environ = s3.environ(cluster) | {"TF_CLI_CONFIG_FILE": str(config), "HOME": str(tmp_path), "TF_IN_AUTOMATION": "1"}
+    # So are hosts that it makes up below the endpoint's: by a proxy no name is looked up.
+    environ |= dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), cluster.endpoint) | {"NO_PROXY": "127.0.0.1"}
     command = Command(Path(program), environ)
     (tmp_path / "main").mkdir()
     (tmp_path / "main" / "main.tf").write_text(MAIN)

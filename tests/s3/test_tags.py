@@ -135,6 +135,25 @@ def test_others_neither_see_nor_change_them(request, main, bucket, key, method, 
     assert answer.code == "AccessDenied" and tags_of(main, target) == {"a": "b"}
 
 
+def configuration(tags):
+    pairs = "".join(f"<Tag><Key>{key}</Key><Value>{value}</Value></Tag>" for key, value in tags)
+    return f"<CreateBucketConfiguration><Tags>{pairs}</Tags></CreateBucketConfiguration>".encode()
+
+
+@pytest.mark.parametrize("tags", GOOD.values(), ids=GOOD)
+def test_a_bucket_is_made_with_its_tags(main, new_name, tags):
+    target = f"/{new_name()}"
+    assert main.put(target, configuration(tags.items())).status == 200
+    assert tags_of(main, target) == tags if tags else main.get(f"{target}?tagging").code == "NoSuchTagSet"
+    assert main.delete(target).status == 204
+
+
+def test_no_bucket_is_made_with_tags_that_it_cannot_have(main, new_name):
+    target = f"/{new_name()}"
+    assert main.put(target, configuration([("a", "1"), ("a", "2")])).code == "InvalidTag"
+    assert main.head(target).status == 404
+
+
 def test_tags_of_a_bucket(main, empty_bucket):
     target = f"{empty_bucket}?tagging"
     assert main.get(target).code == "NoSuchTagSet"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from objstore.core.bucket_access import (
     BLOCK,
     BLOCKS,
@@ -23,14 +25,15 @@ from objstore.s3.errors import S3Error
 _OWNERSHIP = "HTTP_X_AMZ_OBJECT_OWNERSHIP"
 
 
-def new_bucket_headers(call: Call) -> dict[str, str]:
-    """What CreateBucket stores with the container: by the request, and by what new buckets get here. Raises S3Error."""
+def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
+    """What CreateBucket stores with the container: by the request's headers, and by what new buckets get here. sysmeta:
+    what it has besides. Raises S3Error."""
     assert call.signed is not None
     owner = call.signed.key.owner
     ownership = call.environ.get(_OWNERSHIP, "")
     if ownership and ownership not in OWNERSHIPS:
         raise S3Error("InvalidArgument", f"x-amz-object-ownership is one of {', '.join(OWNERSHIPS)}.")
-    values = {}
+    values = dict(sysmeta)
     if call.settings.aws_bucket_defaults:
         ownership = ownership or ENFORCED
         values[BLOCK] = ",".join(BLOCKS)

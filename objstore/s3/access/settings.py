@@ -41,12 +41,17 @@ def store(call: Call, values: Mapping[str, str], headers: Mapping[str, str] | No
 
 def store_text(call: Call, name: str, text: str, info: ContainerInfo) -> None:
     """A text of any length. info: tells what is there already."""
-    try:
-        pieces = cut(name, text)
-    except BadRequest as error:
-        raise S3Error("InvalidRequest", error.reason) from None
+    pieces = pieces_of(name, text)
     left = {old: "" for old in info.sysmeta if old.startswith(f"{name}-") and old not in pieces}
     store(call, pieces | left)
+
+
+def pieces_of(name: str, text: str) -> dict[str, str]:
+    """System metadata that holds a text of any length. Raises S3Error."""
+    try:
+        return cut(name, text)
+    except BadRequest as error:
+        raise S3Error("InvalidRequest", error.reason) from None
 
 
 def check_public(grants: Grants, access: BucketAccess) -> None:

@@ -30,6 +30,6 @@ def test_a_number_of_buckets_that_cannot_be(most):
 
 def test_what_a_new_bucket_is_asked_to_be_is_not_ignored():
     world = World(Response(201))
-    body = b"<CreateBucketConfiguration><Tags><Tag/></Tags></CreateBucketConfiguration>"
-    reply = world.ask("PUT", "/tagged", body)
-    assert (reply.status, world.inner.seen) == (501, []) and b"Tags of a new bucket" in reply.body
+    body = b"<CreateBucketConfiguration><Location><Name>a</Name></Location></CreateBucketConfiguration>"
+    reply = world.ask("PUT", "/placed", body)
+    assert (reply.status, world.inner.seen) == (501, []) and b"Location of a new bucket" in reply.body
