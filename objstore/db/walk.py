@@ -16,6 +16,8 @@ from objstore.db.connection import one_moment
 
 _STEPS_MAX = 8
 """Rows of a subdirectory that are stepped over at most; a new query, which begins after it, costs as much as these."""
+_TRY_EVERY = 16
+"""Of so many long subdirectories one is still stepped into: those that follow may be short."""
 _AFTER_RESERVED = "\x01"
 
 Row = tuple[Any, ...]
@@ -110,10 +112,12 @@ def _walk_tree(query: _Query, bounds: _Bounds, prefix: str, delimiter: str, sele
     is_path = selection.path is not None
     # A subdirectory that is itself a marker lies outside the page, though names below it lie inside.
     outside = {selection.marker, selection.end_marker}
-    # Where subdirectories turn out to be long, fewer steps are tried in the next ones, down to a single one.
-    steps_max = _STEPS_MAX
+    # Where subdirectories turn out to be long, fewer steps are tried in the next ones, in the end hardly any.
+    steps_max, queries = _STEPS_MAX, 0
     while True:
         hidden, steps = "", 0
+        queries += 1
+        seeks_at_once = not steps_max and queries % _TRY_EVERY
         for row in query.rows(bounds, -1):
             name = row[0]
             at = name.find(delimiter, len(prefix))
@@ -134,6 +138,8 @@ def _walk_tree(query: _Query, bounds: _Bounds, prefix: str, delimiter: str, sele
                     items.append(subdir)
             if len(items) >= selection.limit:
                 return items
+            if hidden and seeks_at_once:
+                break
         else:
             return items
         if not _seek_past(bounds, hidden, is_path, selection.reverse):
