@@ -26,7 +26,7 @@ from tests.support.cluster import Cluster, until
 
 SCREENS = ((360, 740), (1280, 800), (2560, 1300))
 DOC = Path(__file__).parents[2] / "doc" / "pictures"
-SHOWN = {"objects": 525, "cluster": 375, "requests": 760}
+SHOWN = {"objects": 525, "cluster": 412, "requests": 760}
 """In DOC, each as <page>.png, and as high as what is on it."""
 _FILES = {
     "photos/2026/harbour.png": 0,
