@@ -36,6 +36,8 @@ BUDGET_BACK_S = 60.0
 # The first seconds belong to the start: pools open, caches fill, daemons make their first pass.
 _SETTLE_S = 12.0
 _SETTLE_MAX_S = 3600.0
+_BETWEEN_LOSSES_S = 110.0
+"""After a loss the patrol rests, and the files that mend it would hide the next one (replication/patrol.py)."""
 _JOBS_AT_REST = {"account-replicator": 3, "container-replicator": 3, "object-replicator": 3, "container-updater": 20}
 """Jobs of a pass, when all but a few partitions are known to be equal everywhere and accounts know their containers."""
 
@@ -91,6 +93,13 @@ def back_after(directory: ClusterDirectory, pattern: str) -> float:
     return time.monotonic() - begin
 
 
+def lose_copies(directory: ClusterDirectory) -> None:
+    for pause_s, what in ((0.0, "objects/*/*/*"), (_BETWEEN_LOSSES_S, "containers/*/*/*")):
+        time.sleep(pause_s)
+        back_s = back_after(directory, what)
+        print(f"{what} lost: back after {back_s:.0f} s (budget {BUDGET_BACK_S:.0f})", file=sys.stderr)
+
+
 def report(rows: list[dict[str, object]], as_json: bool) -> None:
     total = {
         "pss_mb": round(sum(float(str(row["pss_mb"])) for row in rows), 1),
@@ -137,9 +146,7 @@ def main() -> int:
                 time.sleep(_SETTLE_S)
             report(measure(directory, arguments.seconds), arguments.json)
             if contents.objects:
-                for what in ("objects/*/*/*", "containers/*/*/*"):
-                    back_s = back_after(ClusterDirectory(directory), what)
-                    print(f"{what} lost: back after {back_s:.0f} s (budget {BUDGET_BACK_S:.0f})", file=sys.stderr)
+                lose_copies(ClusterDirectory(directory))
         finally:
             subprocess.run([*command, "down", str(directory)], check=True, stdout=subprocess.DEVNULL)
     print(f"from nothing to ready: {ready_s:.2f} s", file=sys.stderr)
