@@ -91,11 +91,14 @@ def test_page_is_that_of_the_naive_listing(rows, chosen):
     st.lists(st.integers(1, 40), max_size=30),
     st.integers(1, 40),
     st.booleans(),
+    st.sets(st.builds("{:02d}{}".format, st.integers(0, 30), st.sampled_from(("", "/", "0")))),
+    st.sampled_from((None, "")),
 )
-def test_page_of_long_and_short_subdirectories_is_that_of_the_naive_listing(sizes, limit, is_reverse):
-    names = {f"{folder:02d}/{number:02d}" for folder, size in enumerate(sizes) for number in range(size)}
+def test_page_of_long_and_short_subdirectories_is_that_of_the_naive_listing(sizes, limit, is_reverse, between, path):
+    """between: objects beside the subdirectories, some of them called like one."""
+    names = {f"{folder:02d}/{number:02d}" for folder, size in enumerate(sizes) for number in range(size)} | between
     connection = container([(name, 0, 0) for name in names])
-    chosen = Selection(limit=limit, delimiter="/", reverse=is_reverse)
+    chosen = Selection(limit=limit, delimiter="/", path=path, reverse=is_reverse)
     try:
         assert entries(read_listing(connection, chosen, 0)) == naive(names, chosen)
     finally:
