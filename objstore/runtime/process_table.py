@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.runtime import kernel
+
 TITLE = "objstore"
 ONCE = " once"
 """How the title of a daemon ends that makes a single pass."""
@@ -82,14 +84,14 @@ def send_if(pid: int, number: signal.Signals, is_meant: Callable[[OurProcess], b
     """Send a signal to a process, if it is still the one that is meant. False when it is gone, or another. Raises
     PermissionError."""
     try:
-        fd = os.pidfd_open(pid)
-    except (ProcessLookupError, OverflowError):
+        fd = kernel.pidfd_open(pid)
+    except ProcessLookupError:
         return False
     try:
         found = look(pid)
         if found is None or not is_meant(found):
             return False
-        signal.pidfd_send_signal(fd, number)
+        kernel.pidfd_send_signal(fd, number)
         return True
     except ProcessLookupError:
         return False

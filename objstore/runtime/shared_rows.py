@@ -12,9 +12,10 @@ from __future__ import annotations
 
 import fcntl
 import mmap
-import os
 import time
 from typing import TypeAlias
+
+from objstore.runtime import kernel
 
 ROWS_MAX = 256
 """Processes of one server at once, those that drain included. Memory is used by rows that were taken alone."""
@@ -36,7 +37,7 @@ class SharedRows:
         # Apart from the rows, which reading alone would fill with pages.
         self._is_taken, self._numbers = numbers[:rows_max], numbers[rows_max:]
         # Never mapped or opened again: a process that closes any descriptor of a file loses its record locks on it.
-        self._locks = os.memfd_create("objstore-rows", os.MFD_CLOEXEC)
+        self._locks = kernel.memfd_create("objstore-rows")
 
     def take(self) -> Row:
         """This process' own row, until it ends. Where all are taken: one that nobody else sees."""

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc32c_of_file
 from objstore.runtime.fs import Fs
+from objstore.runtime.kernel import read_cached
 from objstore.storage import merge, metadata
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
 from objstore.storage.layout import ObjectAddress
@@ -70,7 +71,7 @@ class FileBody:
     def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
         assert self._fd is not None, "the body is closed"
         try:
-            return os.preadv(self._fd, [buffer], offset, os.RWF_NOWAIT)
+            return read_cached(self._fd, buffer, offset)
         except OSError as error:
             if error.errno == errno.EAGAIN:
                 return None

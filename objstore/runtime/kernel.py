@@ -1,0 +1,55 @@
+"""What Linux offers, and `os` and `signal` only where Python was built on a recent system.
+
+conda's Python is built for old kernels and C libraries, and lacks these wherever it runs.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+
+_RWF_NOWAIT = 8
+_HAS_READ_FLAGS = hasattr(os, "RWF_NOWAIT")
+_MFD_CLOEXEC = 1
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = ctypes.c_long(424), ctypes.c_long(434)
+"""Numbers of system calls, the same on every architecture: the C library has functions for them only since 2.36."""
+_NONE = ctypes.c_long(0)
+_PID_MAX = 2**31 - 1
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class _Iovec(ctypes.Structure):
+    _fields_ = [("base", ctypes.c_void_p), ("length", ctypes.c_size_t)]
+
+
+def read_cached(fd: int, buffer: memoryview, offset: int) -> int:
+    """As os.preadv, of what is in the page cache. Raises BlockingIOError rather than wait for the disk."""
+    if _HAS_READ_FLAGS:
+        return os.preadv(fd, [buffer], offset, _RWF_NOWAIT)
+    target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
+    vector = _Iovec(ctypes.addressof(target), len(buffer))
+    return _checked(_libc.preadv2(fd, ctypes.byref(vector), 1, ctypes.c_int64(offset), _RWF_NOWAIT))
+
+
+def memfd_create(name: str) -> int:
+    """A file in memory, without a name in any directory; closed by exec."""
+    return _checked(_libc.memfd_create(name.encode(), _MFD_CLOEXEC))
+
+
+def pidfd_open(pid: int) -> int:
+    """A descriptor that means this process, whoever gets its pid later. Raises ProcessLookupError."""
+    if not 0 < pid <= _PID_MAX:  # The kernel would look at its lower bits alone.
+        raise ProcessLookupError(pid)
+    return _checked(_libc.syscall(_PIDFD_OPEN, ctypes.c_long(pid), _NONE))
+
+
+def pidfd_send_signal(fd: int, number: int) -> None:
+    """Raises ProcessLookupError, PermissionError."""
+    _checked(_libc.syscall(_PIDFD_SEND_SIGNAL, ctypes.c_long(fd), ctypes.c_long(number), _NONE, _NONE))
+
+
+def _checked(result: int) -> int:
+    if result < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code))
+    return result
