@@ -26,6 +26,8 @@ import weakref
 import zlib
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
+from heapq import heappop, heappush
 from pathlib import Path
 from typing import Any
 
@@ -34,7 +36,7 @@ with warnings.catch_warnings():
     import eventlet
     import eventlet.event
     import eventlet.hubs
-    from eventlet.hubs import epolls, timer
+    from eventlet.hubs import epolls
     from greenlet import GreenletExit, getcurrent, greenlet
 
 EPOCH_S = 1_600_000_000
@@ -118,73 +120,97 @@ def _throw(thread: Any) -> None:
         return
 
 
+class _Timer:
+    """A call that the hub is to make. process: on whose behalf. pending: it is neither made nor cancelled."""
+
+    __slots__ = ("process", "function", "args", "pending")
+
+    def __init__(self, process: Process | None, function: Callable[..., Any], args: tuple[Any, ...]) -> None:
+        self.process = process
+        self.function = function
+        self.args = args
+        self.pending = True
+
+    def cancel(self) -> None:
+        self.pending = False
+
+
 class SimHub(epolls.Hub):
-    """eventlet's hub over simulated time. process: on whose behalf a callback of the hub runs."""
+    """eventlet's hub over simulated time, with timers and a loop of its own: a run has thousands of them, and
+    eventlet's would be a tenth of it. process: on whose behalf a callback of the hub runs."""
 
     def __init__(self, clock: Any = None) -> None:
-        super().__init__(lambda: HOST.now_s)
+        super().__init__(time.monotonic)
         self.process: Process | None = None
+        self._heap: list[tuple[float, int, _Timer]] = []
         self._order = 0
-        self._idle_turns = 0
 
-    def add_timer(self, added: timer.Timer) -> float:
+    def schedule_plainly(self, seconds: float, function: Callable[..., Any], *args: Any) -> _Timer:
+        """On nobody's behalf."""
         self._order += 1
-        added.order = self._order
-        return super().add_timer(added)
+        added = _Timer(None, function, args)
+        heappush(self._heap, (HOST.now_s + seconds, self._order, added))
+        return added
 
-    def schedule_plainly(self, seconds: float, function: Callable[..., Any], *args: Any) -> timer.Timer:
-        return super().schedule_call_global(seconds, function, *args)
+    def schedule_call_global(self, seconds: float, function: Callable[..., Any], *args: Any) -> _Timer:
+        self._order += 1
+        thread = getcurrent()
+        added = _Timer(self.process if thread is self.greenlet else thread.__dict__.get("process"), function, args)
+        heappush(self._heap, (HOST.now_s + seconds, self._order, added))
+        return added
 
-    def schedule_call_global(self, seconds: float, cb: Callable[..., Any], *args: Any, **kw: Any) -> timer.Timer:
-        process = current_process()
-        if process is None:
-            return super().schedule_call_global(seconds, cb, *args, **kw)
-        return super().schedule_call_global(seconds, self._on_behalf, process, cb, args, kw)
-
-    def _on_behalf(self, process: Process, cb: Callable[..., Any], args: Any, kw: Any) -> None:
-        if not process.is_alive:
-            return
-        before, self.process = self.process, process
-        try:
-            cb(*args, **kw)
-        finally:
-            self.process = before
-
-    def wait(self, seconds: float | None = None) -> None:
-        """Deliver what is ready; only when nothing is, time goes on to the next timer."""
-        ready = self.poll.poll(0)
-        if not ready:
-            self._advance(seconds)
-            return
-        self._idle_turns = 0
-        found: dict[tuple[int, str], None] = {}
-        for fd, events in ready:
-            if events & (self.READ_MASK | self.EXC_MASK):
-                found[fd, self.READ] = None
-            if events & (self.WRITE_MASK | self.EXC_MASK):
-                found[fd, self.WRITE] = None
-        listeners = [self.listeners[kind].get(fd) for fd, kind in found]
-        for listener in listeners:
-            if listener is not None:
-                try:
-                    listener.cb(listener.fileno)
-                except Exception:
-                    self.squelch_exception(listener.fileno, sys.exc_info())
-
-    def _advance(self, seconds: float | None) -> None:
-        if not seconds:
-            return
-        if not self.timers and not self.next_timers:
-            self._idle_turns += 1
-            if self._idle_turns > 3:
+    def run(self) -> None:
+        """Timers that are due, then what is ready; only when nothing is, time goes on to the next timer."""
+        heap, poll = self._heap, self.poll.poll
+        while True:
+            now_s, last = HOST.now_s, self._order
+            while heap and heap[0][0] <= now_s and heap[0][1] <= last:  # Those that are set meanwhile: next turn.
+                due = heappop(heap)[2]
+                if due.pending:
+                    self._fire(due)
+            if ready := poll(0):
+                self._deliver(ready)
+                continue
+            while heap and not heap[0][2].pending:
+                heappop(heap)
+            if not heap:
                 raise Stuck("everybody waits, and no timer is set")
-        HOST.now_s += seconds
-        if HOST.now_s > SECONDS_AT_MOST:
-            raise Stuck(f"{HOST.now_s:.0f} simulated seconds have passed")
+            if heap[0][0] > SECONDS_AT_MOST:
+                raise Stuck(f"{SECONDS_AT_MOST:.0f} simulated seconds have passed")
+            HOST.now_s = max(now_s, heap[0][0])
+
+    def _fire(self, due: _Timer) -> None:
+        due.pending = False
+        if due.process is not None and not due.process.is_alive:
+            return
+        self.process = due.process
+        try:
+            due.function(*due.args)
+        except self.SYSTEM_EXCEPTIONS:
+            raise
+        except BaseException:
+            self.squelch_timer_exception(due, sys.exc_info())
+        finally:
+            self.process = None
+
+    def _deliver(self, ready: list[tuple[int, int]]) -> None:
+        listeners = [
+            self.listeners[kind].get(fd)
+            for fd, events in ready
+            for kind, mask in ((self.READ, self.READ_MASK), (self.WRITE, self.WRITE_MASK))
+            if events & (mask | self.EXC_MASK)
+        ]
+        for listener in filter(None, listeners):
+            try:
+                listener.cb(listener.fileno)
+            except Exception:
+                self.squelch_exception(listener.fileno, sys.exc_info())
 
 
 class _Host:
     """now_s: simulated monotonic seconds. random: all chance of a run comes from here."""
+
+    hub: SimHub
 
     def __init__(self) -> None:
         self.now_s = 1000.0
@@ -192,16 +218,13 @@ class _Host:
         self.trace: Callable[[str], None] = lambda text: None
         self.threads_latency_s = (0.0, 0.0, 0.0004, 0.003)
 
-    @property
-    def hub(self) -> SimHub:
-        return eventlet.hubs.get_hub()
-
     def begin(self, seed: int) -> None:
         """A fresh machine. Once per (forked) process."""
         self.now_s = 1000.0
         self.random = _Random(seed)
         random.seed(self.random.getrandbits(64))
         eventlet.hubs.use_hub(SimHub)
+        self.hub = eventlet.hubs.get_hub()
 
 
 HOST = _Host()
@@ -264,7 +287,7 @@ class _SeededRandom(random.Random):
 def install() -> None:
     """Once, before objstore is imported."""
     assert not any(name.startswith("objstore") for name in sys.modules), "objstore has seen the real machine"
-    time.monotonic = lambda: HOST.now_s
+    time.monotonic = partial(getattr, HOST, "now_s")
     time.monotonic_ns = lambda: int(HOST.now_s * 1e9)
     time.time = _wall_s
     time.time_ns = lambda: int(_wall_s() * 1e9)
@@ -275,7 +298,6 @@ def install() -> None:
     tempfile._Random = _SeededRandom
     uuid.uuid4 = lambda: uuid.UUID(bytes=HOST.random.randbytes(16), version=4)
     os.getpid = lambda: 4711
-    timer.Timer.__lt__ = lambda one, other: one.order < other.order
     eventlet.spawn = _spawned
     _install_stamps()
     _install_unreported()
