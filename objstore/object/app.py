@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from objstore.config.boot import settings_for, swift_dir_of
@@ -12,6 +12,7 @@ from objstore.config.settings import reads
 from objstore.core.policy import policy_directory
 from objstore.http.client import ConnectionPool
 from objstore.http.dispatch import BackendApp, Handler
+from objstore.object.brought import BroughtWrites
 from objstore.object.changes import OpenChanges
 from objstore.object.context import ObjectContext
 from objstore.object.delivery import HttpPeers, RowDelivery
@@ -94,15 +95,16 @@ def build(
     # With threads of its own: while a disk is filled again, clients' reads do not stand in line behind its hashing.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk))
     read = ReadHandler(context)
+    brought = BroughtWrites(context)
     places = PartitionPlaces(Devices(settings.devices, settings.mount_check), GreenFs())
     app = BackendApp(
         "object",
-        {"GET": read, "HEAD": read, **_writes(context)},
+        {"GET": read, "HEAD": read, **_writes(context, brought.recalling)},
         {
             "REPLICATE": ReplicateHandler(
                 replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, _writes(replication)),
+            "SSYNC": SsyncHandler(replication, places, _writes(replication, brought.remembering)),
         },
         own_handlers={
             COLLECT: CollectHandler(context),
@@ -141,8 +143,13 @@ def _votes(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Ma
     }
 
 
-def _writes(context: ObjectContext) -> dict[str, Handler]:
-    return {"PUT": PutHandler(context), "POST": PostHandler(context), "DELETE": DeleteHandler(context)}
+def _writes(context: ObjectContext, wrapped: Callable[[Handler], Handler]) -> dict[str, Handler]:
+    handlers: dict[str, Handler] = {
+        "PUT": PutHandler(context),
+        "POST": PostHandler(context),
+        "DELETE": DeleteHandler(context),
+    }
+    return {method: wrapped(handler) for method, handler in handlers.items()}
 
 
 def disk_engine(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> DiskEngine:

@@ -23,6 +23,7 @@ from objstore.runtime.device_threads import DeviceThreads
 from objstore.runtime.green import Job
 from objstore.storage.engine import Engine, Writer
 from objstore.storage.layout import ObjectAddress
+from objstore.wire.promise import Order
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -179,20 +180,20 @@ class Intake:
             raise BodyTooLarge(self._length)
 
     def commit(
-        self, timestamp: Timestamp, headers: Mapping[str, str], next_part_power: int | None, is_promised: bool
+        self, timestamp: Timestamp, headers: Mapping[str, str], next_part_power: int | None, order: Order
     ) -> None:
         """Make what was copied the object, durably. Raises InsufficientStorage, Promised, LostPromise; after Promised
         it may be tried again."""
         device = self._address.device
         if self._writer is None:
             assert self._whole is not None, "nothing was copied"
-            self._threads.run_short(device, self._store, self._whole, timestamp, headers, next_part_power, is_promised)
+            self._threads.run_short(device, self._store, self._whole, timestamp, headers, next_part_power, order)
             return
         # The hub syncs the new directories all at once. One after the other, as a thread does it, each empties the
         # disk's cache, and everybody's writes wait for that.
         is_short = self._writer.ends_quickly and self._threads.is_quick(device)
         run = self._threads.run_here if is_short else self._run_to_its_end
-        run(device, self._commit_writer, self._writer, timestamp, headers, next_part_power, is_promised)
+        run(device, self._commit_writer, self._writer, timestamp, headers, next_part_power, order)
 
     def __enter__(self) -> Self:
         return self
@@ -242,11 +243,11 @@ class Intake:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         next_part_power: int | None,
-        is_promised: bool,
+        order: Order,
     ) -> None:
         self._engine.store(
             self._address, data, self._crc, timestamp, headers,
-            next_part_power=next_part_power, is_promised=is_promised,
+            next_part_power=next_part_power, order=order,
         )  # fmt: skip
 
     def _commit_writer(
@@ -255,9 +256,9 @@ class Intake:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         next_part_power: int | None,
-        is_promised: bool,
+        order: Order,
     ) -> None:
-        writer.commit(timestamp, headers, next_part_power=next_part_power, is_promised=is_promised)
+        writer.commit(timestamp, headers, next_part_power=next_part_power, order=order)
 
     def _run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         return self._threads.run(self._address.device, function, *args, **kwargs)

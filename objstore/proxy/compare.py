@@ -37,7 +37,7 @@ from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import after
 from objstore.proxy.write import Write
 from objstore.runtime import green
-from objstore.wire.promise import PROMISED_WRITE
+from objstore.wire.promise import Order
 from objstore.wire.times import NOTHING, Times
 
 PATIENCE_S = 20.0
@@ -53,19 +53,20 @@ def is_conditional(request: Request) -> bool:
 
 
 class Turn(NamedTuple):
-    """When a write may come. is_promised: the servers keep it for this write. may_only_create: each of them judges
-    that."""
+    """When a write may come. may_only_create: each of the servers judges that."""
 
     stamp: Timestamp
-    is_promised: bool = False
+    order: Order = Order.BY_DATE
     may_only_create: bool = False
 
     @property
     def headers(self) -> Headers:
         """What the write has to have besides its own."""
-        if self.is_promised:
-            return [PROMISED_WRITE]
-        return [("If-None-Match", "*")] if self.may_only_create else []
+        return [("If-None-Match", "*")] if self.may_only_create else self.order.headers
+
+    @property
+    def is_promised(self) -> bool:
+        return self.order is Order.PROMISED
 
 
 class Comparison:
@@ -140,7 +141,7 @@ class Comparison:
             outcome = self._promises.ask(stamp, self._seen)
             if outcome is Outcome.GIVEN:
                 if self._rules_out_others(stamp):
-                    return Turn(stamp, is_promised=True)
+                    return Turn(stamp, Order.PROMISED)
                 self._promises.withdraw(stamp, self._promises.given)
                 is_dated_again = fixed is None and self._request.method != "POST"
                 if not is_dated_again and self._settlement.run() is None:

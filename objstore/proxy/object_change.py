@@ -12,18 +12,23 @@ from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
 from objstore.http.request import Request
 from objstore.http.response import Response
+from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.answers import failure
 from objstore.proxy.compare import Comparison, Turn, is_conditional
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.listed import is_brought, is_in_doubt
+from objstore.proxy.promises import Outcome, Promises
 from objstore.proxy.quorum import quorum_size
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers, RequestPlan, Servers, deal, deal_backwards, serving, target_headers
-from objstore.proxy.timestamps import dated
+from objstore.proxy.timestamps import ATTEMPTS, dated, has_taken, later
 from objstore.proxy.write import Write
 from objstore.ring.model import Node, Ring
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
+from objstore.wire.promise import Order
 from objstore.wire.request import POLICY_INDEX, of_policy
+from objstore.wire.times import Times
 from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE
 
 NO_BODY = ("Content-Length", "0")
@@ -63,7 +68,36 @@ class Changes:
         request = change.request
         if comparison is not None:
             return comparison.carry_out(change.stamp if _is_dictated(request) else None, write)
+        if change.place.settings.is_strong and not _is_dictated(request):
+            return self._once(change, write)
         return dated(request, self._services.clock, change.stamp, lambda stamp: write(Turn(stamp)))
+
+    def _once(self, change: Change, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
+        """As timestamps.dated, but no reader is to find the write, then another, and then this one again."""
+        request, stamp = change.request, change.stamp
+        for _ in range(ATTEMPTS - 1):
+            written = write(Turn(stamp, Order.LAST))
+            raised = later(request, stamp, written.replies, self._services.clock.now())
+            if raised is None:
+                return stamp, written
+            lacking = written.quorum.quorum - sum(has_taken(reply, request.method) for reply in written.replies)
+            if lacking <= 0:
+                return self._raised(change, stamp, raised, write) or (stamp, written)
+            if lacking <= sum(node.index is not None for node in written.replicas.unanswered):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)  # With those who are silent a majority may have it.
+            stamp = raised
+        return stamp, write(Turn(stamp, Order.LAST))
+
+    def _raised(
+        self, change: Change, stamp: Timestamp, raised: Timestamp, write: Callable[[Turn], Write]
+    ) -> tuple[Timestamp, Write] | None:
+        """A majority has the write, and somebody else something later. If that never got an answer it must not show
+        afterwards: the write gets a later date, as long as nothing has replaced it."""
+        promises = Promises(self._services, change.place, self.headers(change), use_replication=change.is_replicated)
+        if promises.ask(raised, Times(stamp, stamp, True)) is not Outcome.GIVEN:
+            return None
+        written = write(Turn(raised, Order.PROMISED))
+        return (raised, written) if is_success(written.status) else None
 
     def comparison(self, change: Change) -> Comparison | None:
         """None for a write without a condition."""

@@ -78,7 +78,7 @@ class ObjectPuts:
             return self._services.write_object(
                 change.place,
                 self._changes.plan(change, headers, sent),
-                is_promised=turn.is_promised,
+                order=turn.order,
                 use_replication=change.is_replicated,
             )
 

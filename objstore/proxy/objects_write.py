@@ -24,7 +24,7 @@ from objstore.proxy.object_policy import object_policy
 from objstore.proxy.object_put import ObjectPuts
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.targets import Headers
-from objstore.proxy.timestamps import dated, timestamp_of
+from objstore.proxy.timestamps import timestamp_of
 from objstore.proxy.write import Write
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.object_read import OPEN_EXPIRED
@@ -86,7 +86,7 @@ class ObjectWrites:
                 change.place,
                 plan,
                 ignores_404_after_success=True,
-                is_promised=turn.is_promised,
+                order=turn.order,
                 use_replication=change.is_replicated,
             )
 
@@ -99,7 +99,10 @@ class ObjectWrites:
                 return failure(HTTPStatus.NOT_FOUND)
             if change.place.settings.is_strong:
                 # Having been read it is on a majority.
-                _, write = dated(request, self._services.clock, stamp, lambda again: describe(Turn(again)))
+                written = self._changes.carry_out(change._replace(stamp=stamp), None, describe)
+                if isinstance(written, Response):
+                    return written
+                stamp, write = written
         if is_success(write.status) and not self._changes.is_listed(change, stamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return write_answer(write, _SHOWN_AFTER_POST)
@@ -127,9 +130,7 @@ class ObjectWrites:
 
         def remove(turn: Turn) -> Write:
             plan = self._changes.plan(change, [*self._changes.headers(change, turn), NO_BODY])
-            return self._services.delete(
-                change.place, plan, is_promised=turn.is_promised, use_replication=change.is_replicated
-            )
+            return self._services.delete(change.place, plan, order=turn.order, use_replication=change.is_replicated)
 
         written = self._changes.carry_out(change, self._changes.comparison(change), remove)
         if isinstance(written, Response):

@@ -35,8 +35,8 @@ class Replicas:
         """Those that have not settled."""
         self.requests: Sequence[BackendRequest] = ()
         """Of each replica, once started."""
-        self.has_unanswered = False
-        """Whether a node that has a request never said what became of it: it may do it yet."""
+        self.unanswered: set[Node] = set()
+        """Nodes that have a request and never said what became of it: they may do it yet."""
         self._caller = caller
         self._faults = faults
         self._plan = plan
@@ -79,7 +79,7 @@ class Replicas:
     def failed(self, exchange: Exchange) -> None:
         """A node gave no answer."""
         assert exchange.failure is not None
-        self.has_unanswered = True
+        self.unanswered.add(exchange.node)
         self._faults.failed(exchange.node, exchange.failure)
         self.happened(exchange.slot, Event.FAILED)
 
@@ -114,6 +114,10 @@ class Replicas:
         self._handoffs, self._doubtful = chain(self._handoffs, self._doubtful), ()
         return self.ask_further(sorted(self.in_states(State.VACANT)))
 
+    def spare_doubtful(self) -> None:
+        """There is no last resort."""
+        self._doubtful = ()
+
     def are_frozen(self) -> bool:
         """Whether those who are active were asked how they are before, and have not answered that either. Else they are
         asked now."""
@@ -125,8 +129,8 @@ class Replicas:
     def give_up(self, reason: str) -> None:
         """Let go of who is still silent. reason: "" where nobody is to blame."""
         silent, self.active = self.active, []
-        self.has_unanswered = self.has_unanswered or bool(silent)
         for exchange in silent:
+            self.unanswered.add(exchange.node)
             if reason:
                 self._faults.failed(exchange.node, PeerTimedOut(f"{reason} to {exchange.request.method}"))
             self.happened(exchange.slot, Event.GIVEN_UP)

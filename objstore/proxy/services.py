@@ -39,6 +39,7 @@ from objstore.runtime.clock import Clock, DatingClock
 from objstore.runtime.generations import Generations
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.lease import HOLDER
+from objstore.wire.promise import Order
 from objstore.wire.times import WANTS_DIGEST
 
 _PLACES_REMEMBERED = 1024
@@ -303,21 +304,21 @@ class Services:
         plan: RequestPlan,
         *,
         ignores_404_after_success: bool = False,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
         use_replication: bool = False,
     ) -> Write:
-        """As write, for a PUT or POST of an object; ignores_404_after_success, is_promised: see WriteQuorum."""
-        whom = place.writing(is_strong=is_promised)
+        """As write, for a PUT or POST of an object; ignores_404_after_success: see WriteQuorum."""
+        whom = place.writing(is_strong=order is Order.PROMISED)
         rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
-        return self._write(whom, place, plan, use_replication, is_promised, **rules)
+        return self._write(whom, place, plan, use_replication, order, **rules)
 
     def delete(
-        self, place: Place, plan: RequestPlan, *, is_promised: bool = False, use_replication: bool = False
+        self, place: Place, plan: RequestPlan, *, order: Order = Order.BY_DATE, use_replication: bool = False
     ) -> Write:
         """As write, for a DELETE of an object: a 404 counts as gone, and handoffs of write affinity hear of it too."""
         whom = place.order.deleting(place.ring, place.partition)
         rules = {"counts_404_as_deleted": True, "counts_newer_as_stored": True}
-        return self._write(whom, place, plan, use_replication, is_promised, **rules)
+        return self._write(whom, place, plan, use_replication, order, **rules)
 
     def upload(
         self,
@@ -342,13 +343,14 @@ class Services:
         place: Place,
         plan: RequestPlan,
         use_replication: bool,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
         **quorum_rules: bool,
     ) -> Write:
+        is_promised = order is Order.PROMISED
         quorum_rules["is_strong"] = place.settings.is_strong or is_promised
         write = self._new_write(place, plan, use_replication, quorum_rules)
         write.quorum.is_promised = is_promised
-        write.run(whom)
+        write.run(whom, can_be_dated_again=order is Order.LAST)
         return write
 
     def _new_write(self, place: Place, plan: RequestPlan, use_replication: bool, rules: Mapping[str, bool]) -> Write:

@@ -3,6 +3,9 @@
 A write is dated by the clock of the proxy that takes it. Where something later is stored already, that clock is behind
 or the other one was ahead: the write came after it, for a client that saw the other one acknowledged, and gets a later
 date than that. Only what was surely written at the same time may stand before it.
+
+Where consistency is strong, what a majority has had may have been read. Such a write is not simply dated again: it
+would come back after what has replaced it meanwhile (Changes in object_change.py).
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from random import randrange
 from objstore.core.headers import LATER
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.request import Request
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.proxy.write import Write, WriteReply
 from objstore.runtime.clock import Clock
 from objstore.wire.object_read import CHANGED
@@ -61,6 +64,12 @@ def later(request: Request, stamp: Timestamp, replies: Iterable[WriteReply], now
     if is_taken and stamp < newest <= now:
         return None
     return after(newest, now)
+
+
+def has_taken(reply: WriteReply, method: str) -> bool:
+    """Whether a primary has done a write, and had nothing later. A DELETE is done where there is nothing, too."""
+    is_done = is_success(reply.status) or (method == "DELETE" and reply.status == HTTPStatus.NOT_FOUND)
+    return reply.is_primary and is_done and not _met(reply).is_set()
 
 
 def after(newest: Timestamp, now: Timestamp) -> Timestamp:

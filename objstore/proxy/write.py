@@ -97,20 +97,23 @@ class Write:
         self._voters = Voters()
         self._voting: dict[int, int] = {}
         """Primaries whose answers were counted: the slot of each."""
-        self._needs_footers = False
+        self._needs_footers = self._can_be_dated_again = False
         self._has_looked_further = False
 
     @property
     def status(self) -> int:
         """503, too, where nobody can say whether a POST that most decline will be done."""
-        is_open = self.quorum.needs_all and self.replicas.has_unanswered
+        is_open = self.quorum.needs_all and self.replicas.unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
 
     def reply_for(self, status: int) -> WriteReply | None:
         """The first reply of that status: the one whose headers and text the client gets."""
         return next((reply for reply in self.replies if reply.status == status), None)
 
-    def run(self, whom: Writing) -> int:
+    def run(self, whom: Writing, *, can_be_dated_again: bool = False) -> int:
+        """can_be_dated_again: when it meets something later. Then it is not sent to who is likely to be silent: nobody
+        could say whether that one has it."""
+        self._can_be_dated_again = can_be_dated_again
         self.replicas.start(whom)
         self._gather(self._standing, self.times.answer_s)
         self.replicas.give_up("no answer")
@@ -230,6 +233,8 @@ class Write:
             return replicas.refused(exchange, head.status)
         is_primary = exchange.node.index is not None
         self.replies.append(WriteReply(slot, head.status, head.headers, body, is_primary))
+        if head.status == HTTPStatus.CONFLICT and is_primary and self._can_be_dated_again:
+            replicas.spare_doubtful()
         is_stored = is_success(head.status)
         replicas.happened(slot, Event.STORED if is_stored else Event.DECLINED)
         if slot < replicas.count:

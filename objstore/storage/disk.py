@@ -35,7 +35,7 @@ from objstore.storage.reader import DamagedObject, OtherName, open_object
 from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
 from objstore.storage.unreported import boot_id, make_mark
 from objstore.storage.writer import PREALLOCATE_FROM_BYTES, DiskWriter, NamedLater, WriteSettings
-from objstore.wire.promise import Unkept
+from objstore.wire.promise import Order, Unkept
 
 RECLAIM_AGE_S = 604_800.0
 
@@ -112,12 +112,12 @@ class DiskEngine:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         layout = self._layout(address.device)
         self._room.take(layout.path, len(body))
         kept = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
-        admission = Admission(timestamp, is_promised, self._machine)
+        admission = Admission(timestamp, order, self._machine)
         self._write(layout, address, body, data_name(timestamp), kept, next_part_power, admission)
 
     def post(
@@ -128,13 +128,13 @@ class DiskEngine:
         content_type_timestamp: Timestamp | None,
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         kept = {TIMESTAMP: timestamp.internal, **headers}
         if content_type_timestamp is not None:
             kept[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
         name = meta_name(timestamp, content_type_timestamp)
-        layout, admission = self._layout(address.device), Admission(timestamp, is_promised, self._machine)
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._machine)
         self._write(layout, address, b"", name, Metadata(address.name, kept), next_part_power, admission)
 
     def delete(
@@ -143,10 +143,10 @@ class DiskEngine:
         timestamp: Timestamp,
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         kept = Metadata(address.name, {TIMESTAMP: timestamp.internal})
-        layout, admission = self._layout(address.device), Admission(timestamp, is_promised, self._machine)
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._machine)
         self._write(layout, address, b"", tombstone_name(timestamp), kept, next_part_power, admission)
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:

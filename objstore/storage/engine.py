@@ -20,7 +20,7 @@ from objstore.storage.layout import ObjectAddress
 from objstore.storage.overlooked import Overlooked
 from objstore.storage.pending import DeferredUpdate
 from objstore.storage.resolve import LiveSet
-from objstore.wire.promise import Unkept
+from objstore.wire.promise import Order, Unkept
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """Metadata key of the body's CRC32C, 8 hex digits: ours, written at every PUT, never shown outside."""
@@ -137,11 +137,11 @@ class Writer(Protocol):
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         """Make it the object, durably, and remove what it supersedes. headers: content-type, etag and what else is to
         be kept; the engine adds timestamp, length, checksum and name. Once this returns, no crash loses the object.
-        is_promised: only as promise() said. After Promised it may be tried again.
+        After Promised it may be tried again.
 
         Raises InsufficientStorage, Promised, LostPromise."""
 
@@ -163,8 +163,8 @@ class ChangeMark(Protocol):
 
 
 class Engine(Protocol):
-    """Whatever writes raises Promised while a promise to another write is in the way; and with is_promised LostPromise
-    when there is none to this one, or Conflict when something later is there."""
+    """Whatever writes raises Promised while a promise to another write is in the way; LostPromise when it is
+    Order.PROMISED and there is none to it; and, unless it is Order.BY_DATE, Conflict when something later is there."""
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         """Raises DeviceUnavailable, NameCollision, and Corrupt after quarantining what it names."""
@@ -187,7 +187,7 @@ class Engine(Protocol):
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         """An upload that is all here: as create(), write() and commit() in one go. crc: the CRC32C of the body.
 
@@ -201,7 +201,7 @@ class Engine(Protocol):
         content_type_timestamp: Timestamp | None,
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         """Replace the user metadata. headers: the complete new set, with content-type when content_type_timestamp says
         when that was set."""
@@ -212,7 +212,7 @@ class Engine(Protocol):
         timestamp: Timestamp,
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         """Write a tombstone, whether there is an object or not. Works on a device whose reserve is used up."""
 

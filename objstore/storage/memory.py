@@ -33,7 +33,7 @@ from objstore.storage.overlooked import Overlooked
 from objstore.storage.pending import DeferredUpdate
 from objstore.storage.promises import Admission, Machine, Promise, refuse_newer, unkept
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
-from objstore.wire.promise import Unkept
+from objstore.wire.promise import Order, Unkept
 
 
 @dataclass(slots=True)
@@ -144,9 +144,9 @@ class MemoryEngine:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
-        self._admit(address, timestamp, is_promised)
+        self._admit(address, timestamp, order)
         kept = data_headers(timestamp, headers, len(body), crc)
         self.put_file(address, data_name(timestamp), MemoryFile(kept, bytes(body)))
 
@@ -158,9 +158,9 @@ class MemoryEngine:
         content_type_timestamp: Timestamp | None,
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
-        self._admit(address, timestamp, is_promised)
+        self._admit(address, timestamp, order)
         kept = {TIMESTAMP: timestamp.internal, **headers}
         if content_type_timestamp is not None:
             kept[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
@@ -172,9 +172,9 @@ class MemoryEngine:
         timestamp: Timestamp,
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
-        self._admit(address, timestamp, is_promised)
+        self._admit(address, timestamp, order)
         self.put_file(address, tombstone_name(timestamp), MemoryFile({TIMESTAMP: timestamp.internal}))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
@@ -196,10 +196,10 @@ class MemoryEngine:
     def unkept(self, address: ObjectAddress) -> list[Unkept]:
         return unkept(self.promises.get(_place(address)), self.earlier_promises.get(_place(address)), self._machine())
 
-    def _admit(self, address: ObjectAddress, timestamp: Timestamp, is_promised: bool) -> None:
+    def _admit(self, address: ObjectAddress, timestamp: Timestamp, order: Order) -> None:
         found = self.promises.get(_place(address))
-        Admission(timestamp, is_promised, self._machine).check(found, address.name, lambda: self.live(address))
-        if is_promised:
+        Admission(timestamp, order, self._machine).check(found, address.name, lambda: self.live(address))
+        if order is Order.PROMISED:
             del self.promises[_place(address)]
 
     def _machine(self) -> Machine:
@@ -300,9 +300,9 @@ class _MemoryWriter:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
-        self._engine.store(self._address, self._content, self._crc, timestamp, headers, is_promised=is_promised)
+        self._engine.store(self._address, self._content, self._crc, timestamp, headers, order=order)
 
     def __enter__(self) -> Self:
         return self

@@ -21,7 +21,7 @@ from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.fs import Fs
 from objstore.storage.resolve import NOTHING, LiveSet, resolve
-from objstore.wire.promise import Unkept
+from objstore.wire.promise import Order, Unkept
 
 KEPT_S = 5.0
 """How long a write may take from the promise to its name."""
@@ -80,19 +80,19 @@ def unkept(last: Promise | None, earlier: Promise | None, machine: Machine) -> l
 
 
 class Admission(NamedTuple):
-    """What is asked of a write before its file gets its name. is_promised: it was promised to be let in."""
+    """What is asked of a write before its file gets its name."""
 
     timestamp: Timestamp
-    is_promised: bool
+    order: Order
     machine: Callable[[], Machine]
 
     def check(self, found: Promise | None, name: str, live: Callable[[], LiveSet]) -> None:
         """found: what is promised for the object; live: its names in effect. Raises Promised; or Conflict where
         something later is there, and LostPromise."""
-        if self.is_promised:
-            present = live()
-            if present.timestamp is not None and present.timestamp > self.timestamp:
-                raise Conflict(name, present.timestamp)
+        present = NOTHING if self.order is Order.BY_DATE else live()
+        if present.timestamp is not None and present.timestamp > self.timestamp:
+            raise Conflict(name, present.timestamp)
+        if self.order is Order.PROMISED:
             if found is None or not found.is_good(self.timestamp, present, self.machine()):
                 raise LostPromise(name)
         elif found is not None and self.timestamp < found.timestamp and found.holds_off(self.machine()):

@@ -37,6 +37,7 @@ from objstore.storage.layout import DeviceLayout, ObjectAddress
 from objstore.storage.metadata import Metadata
 from objstore.storage.promises import Admission, Machine, Promise, live_in
 from objstore.storage.resolve import data_name, overflow_name, overflow_owner
+from objstore.wire.promise import Order
 
 PREALLOCATE_FROM_BYTES = 1 << 16
 """Smaller bodies go out in one write, which reserves their blocks itself."""
@@ -163,7 +164,7 @@ class NamedLater:
                         # The hasher removed the empty directory; it cannot again while the lock is held.
                         self._unsynced += self.fs.create_directories(self.directory)
                         self._link_or_replace(path)
-                    if admission.is_promised:
+                    if admission.order is Order.PROMISED:
                         self.fs.unlink(promise)
                 return
             except FileNotFoundError:
@@ -288,10 +289,10 @@ class DiskWriter:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        is_promised: bool = False,
+        order: Order = Order.BY_DATE,
     ) -> None:
         kept = Metadata(self._file.address.name, data_headers(timestamp, headers, self._size, self._crc))
-        admission = Admission(timestamp, is_promised, self._machine)
+        admission = Admission(timestamp, order, self._machine)
         with disk_errors(self._file.address.device):
             self._file.publish(
                 data_name(timestamp), kept, next_part_power, self._rules(), admission, is_small=self.ends_quickly

@@ -21,11 +21,20 @@ Without X-Timestamp nothing is promised. The answer is that to TIMES (times.py);
 and have neither come nor been withdrawn, as the 204 above does:
 
     X-Objstore-Unkept: 1795232188.14071 1795232199.20000+     with +: it may still come
+
+A write without a condition needs no promise. Where its proxy can date it again, it must not come to lie below anything
+later, as a body does below a later POST:
+
+    X-Backend-Objstore-Last: yes
+
+    409  X-Backend-Timestamp                              something later is there, or was promised
+    2xx                                                   stored; or another copy had brought it (object/brought.py)
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from enum import Enum
 from typing import NamedTuple
 
 from objstore.core.headers import is_true, title
@@ -37,12 +46,29 @@ from objstore.wire.times import Times, timestamp_in
 
 PROMISE = "PROMISE"
 PROMISED = "x-backend-objstore-promised"
+_LAST = "x-backend-objstore-last"
 _WITHDRAWN = "x-objstore-withdrawn"
 _UNKEPT = "x-objstore-unkept"
 _HELD = "+"
 _PLAIN = frozenset({"Host", title(POLICY_INDEX), title(TRANSACTION)})
 
-PROMISED_WRITE = (title(PROMISED), "yes")
+
+class Order(Enum):
+    """Where a write may come among the others of its name. The value: the header that says so."""
+
+    BY_DATE = ""
+    LAST = title(_LAST)
+    PROMISED = title(PROMISED)
+
+    @property
+    def headers(self) -> list[tuple[str, str]]:
+        return [(self._value_, "yes")] if self._value_ else []
+
+    @classmethod
+    def of(cls, header: Header) -> Order:
+        if is_true(header(_LAST)):
+            return cls.LAST
+        return cls.PROMISED if is_true(header(PROMISED)) else cls.BY_DATE
 
 
 class Unkept(NamedTuple):
@@ -93,7 +119,3 @@ def seen_in(header: Header) -> tuple[Timestamp, Timestamp]:
     """Of the body, and of the last change."""
     found = {name: header(name) or "" for name in (WRITTEN, CHANGED)}
     return timestamp_in(found, WRITTEN), timestamp_in(found, CHANGED)
-
-
-def is_promised(header: Header) -> bool:
-    return is_true(header(PROMISED))

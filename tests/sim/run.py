@@ -38,6 +38,8 @@ JUDGED = {"reads": script, "churn": churn}
 MIXES = ("plain", "deep", "accounts", "rsync", "policies", *JUDGED)
 _PAUSE_S = 61.0
 """Longer than a proxy leaves a failing node alone, and than rings go unread."""
+_OVERLOAD = 10.0
+"""As in the cluster's own plans, no node has two copies of a partition: else one node would be a majority."""
 
 
 @dataclass
@@ -155,6 +157,8 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # Nobody looks at the counts of the account.
     if "moved" not in names:
         catching_up.RING_KNOWN_S = 0.0  # The rings stay as they are: nobody has to wait until all know them.
+    for builder in world.builders.values():
+        builder.set_overload(_OVERLOAD)
     world.start()
     for node in world.nodes:
         for name in REPLICATORS:

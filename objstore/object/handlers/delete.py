@@ -22,7 +22,7 @@ from objstore.storage.layout import ObjectAddress
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.object_change import TYPE, if_delete_at, next_part_power
 from objstore.wire.object_read import CHANGED
-from objstore.wire.promise import is_promised
+from objstore.wire.promise import Order
 
 
 class DeleteHandler:
@@ -78,7 +78,7 @@ class DeleteHandler:
         stored: StoredObject | Absent,
         timestamp: Timestamp,
     ) -> MoreHeaders:
-        part_power, is_own = next_part_power(request.header), is_promised(request.header)
+        part_power, order = next_part_power(request.header), Order.of(request.header)
         engine = self._context.engine
         replicas = container_replicas(request, path)
         with self._context.change(request, address.device) as change:
@@ -86,7 +86,7 @@ class DeleteHandler:
             with self._context.updates.announced(replicas):
                 self._context.threads.run_short(
                     address.device,
-                    lambda: engine.delete(address, timestamp, next_part_power=part_power, is_promised=is_own),
+                    lambda: engine.delete(address, timestamp, next_part_power=part_power, order=order),
                 )
             if not isinstance(stored, Absent):
                 old_s = stored.delete_at_s

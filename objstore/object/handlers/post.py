@@ -23,7 +23,7 @@ from objstore.storage.merge import MANIFEST, MANIFEST_AT
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import TYPE, is_replicated, next_part_power
 from objstore.wire.object_read import absence, opens_expired
-from objstore.wire.promise import is_promised
+from objstore.wire.promise import Order
 
 _SYSMETA = "x-object-sysmeta-"
 _OF_S3 = "x-object-transient-sysmeta-s3-"
@@ -80,11 +80,11 @@ class PostHandler:
         if posted_at is not None:
             headers[CONTENT_TYPE] = content_type
         part_power = next_part_power(request.header)
-        is_own = is_promised(request.header)
+        order = Order.of(request.header)
         engine = self._context.engine
         self._context.threads.run_short(
             address.device,
-            lambda: engine.post(address, timestamp, headers, posted_at, next_part_power=part_power, is_promised=is_own),
+            lambda: engine.post(address, timestamp, headers, posted_at, next_part_power=part_power, order=order),
         )
 
     def _report(

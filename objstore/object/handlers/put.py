@@ -40,7 +40,7 @@ from objstore.wire.object_put import (
     framing_of,
     object_length,
 )
-from objstore.wire.promise import is_promised
+from objstore.wire.promise import Order
 
 _CRC_FOOTER = CRC_FOOTER.lower()
 _PROMISE_LOOK_S = 0.05
@@ -93,27 +93,27 @@ class PutHandler:
                 replicas = container_replicas(request, upload.path, received.footers)
                 change.begin()
                 with self._context.updates.announced(replicas):
-                    is_own = is_promised(request.header) or is_promised(received.footers.get)
-                    self._commit(request, body, upload.timestamp, headers, is_own)
+                    order = Order.of(received.footers.get if body.is_framed else request.header)
+                    self._commit(request, body, upload.timestamp, headers, order)
                 size = body.intake.size
             more = self._report(request, upload, replaced.delete_at_s, headers, received.footers, size, replicas)
         own = vote | self._context.primaries(upload.address)
         return plain(HTTPStatus.CREATED, headers={"etag": f'"{received.etag}"', **replaced.later, **more, **own})
 
     def _commit(
-        self, request: Request, body: _Body, timestamp: Timestamp, headers: dict[str, str], is_own: bool
+        self, request: Request, body: _Body, timestamp: Timestamp, headers: dict[str, str], order: Order
     ) -> None:
         """Raises Promised where the body is short enough to be sent again, with a later date. What is longer waits
         until the promise has ended in one way or another."""
         part_power = next_part_power(request.header)
         for _ in range(_PROMISE_LOOKS):
             try:
-                return body.intake.commit(timestamp, headers, part_power, is_own)
+                return body.intake.commit(timestamp, headers, part_power, order)
             except Promised:
                 if not body.is_framed:
                     raise
                 green.sleep(_PROMISE_LOOK_S)
-        return body.intake.commit(timestamp, headers, part_power, is_own)
+        return body.intake.commit(timestamp, headers, part_power, order)
 
     def _parse(self, request: Request) -> _Upload | None:
         """None: there is neither Content-Length nor chunked encoding. Raises BadRequest."""

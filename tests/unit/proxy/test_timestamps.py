@@ -11,9 +11,11 @@ from objstore.http.request import Request
 from objstore.proxy import timestamps
 from objstore.proxy.timestamps import dated, later
 from objstore.proxy.write import WriteReply
+from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.several import several
 from tests.support.pipeline import make_environ
+from tests.support.storage_nodes import Away, StorageNodes, eventually
 
 OWN, NOW = Timestamp(500), Timestamp(510)
 BEHIND_S = 10.0
@@ -162,3 +164,102 @@ def test_an_account_changed_by_a_slow_clock_has_changed(proxy, slow):
     assert proxy.post(account, {colour: "blue"}).status == 204
     assert slow.post(account, {colour: "red"}).status == 204
     assert proxy.head(account).headers[colour] == "red"
+
+
+# Where consistency is strong no write comes twice
+
+PATH = "/v1/AUTH_a/c/o"
+
+
+class Strong:
+    """Three primaries of PATH, to whom things happen just before they get a request."""
+
+    def __init__(self, nodes):
+        self.nodes = nodes
+        self.proxy, self.slow = nodes.proxy(), nodes.proxy()
+        self.slow.app._services.clock = Behind()
+        self.proxy.put("/v1/AUTH_a/c")
+        self.primaries = [node.id for node in self.proxy.app._services.object_place(0, "AUTH_a", "c", "o").primaries]
+
+    def dates(self, method):
+        """Of what the object servers were sent from now on."""
+        self.nodes.seen.clear()
+        return lambda: {environ["HTTP_X_TIMESTAMP"] for environ in self.nodes.asked("object", method)}
+
+    def found(self):
+        answer = self.proxy.get(PATH)
+        return answer.status == 200 and (answer.body, answer.headers.get("x-object-meta-colour"))
+
+
+@pytest.fixture
+def strong(tmp_path):
+    with StorageNodes(tmp_path, nodes=4, consistency="strong") as nodes:
+        yield Strong(nodes)
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_nobody_finds_a_write_below_the_post_that_it_is_to_follow(strong, method):
+    strong.proxy.put(PATH, body=b"old")
+    strong.proxy.post(PATH, {"X-Object-Meta-Colour": "blue"})
+    # Between the two, as a clock that is a little behind dates it.
+    posted = Timestamp.parse(strong.proxy.head(PATH).headers["x-timestamp"])
+    strong.slow.app._services.clock.now = lambda: Timestamp(posted.ticks - 1)
+    dates, between = strong.dates(method), []
+
+    def looks(kind, node, environ):
+        if (kind, environ["REQUEST_METHOD"], len(dates())) == ("object", method, 2):
+            between.append(strong.found())
+        return False
+
+    strong.nodes.refuses = looks
+    assert strong.slow.request(method, PATH, body=b"new" * (method == "PUT")).status in (201, 204)
+    assert between[0] == (b"old", "blue")
+    assert strong.found() == (method == "PUT" and (b"new", None))
+
+
+@pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
+def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come_back(strong, method):
+    strong.proxy.put(PATH, body=b"old")
+    late, go_on = [], green.Future()
+
+    def waits(kind, node, environ):
+        is_late = kind == "object" and node != strong.primaries[0] and environ["REQUEST_METHOD"] == method
+        if is_late and len(late) < 2:
+            late.append(node)
+            go_on.wait()
+        return False
+
+    strong.nodes.refuses = waits
+    asked = method, PATH, {"X-Object-Meta-Colour": "blue"}, b"new" * (method == "PUT")
+    writing = green.spawn(strong.proxy.request, *asked)
+    eventually(lambda: len(late) == 2, "two requests are late")
+    # A refusal makes all copies level first.
+    expected = {"PUT": (b"new", "blue"), "POST": (b"old", "blue"), "DELETE": False}[method]
+    eventually(lambda: strong.proxy.put(PATH, {"If-Match": "0"}) and strong.found() == expected, "it is read")
+    assert strong.proxy.put(PATH, body=b"newer").status == 201
+    go_on.set()
+    assert writing.join().status in (201, 202, 204)
+    assert strong.found() == (b"newer", None)
+
+
+def test_a_write_is_not_dated_again_while_a_silent_copy_may_make_its_majority(strong):
+    behind, silent, _ = strong.primaries
+    with Away(strong.nodes, behind):
+        strong.proxy.put(PATH, body=b"old")
+    strong.nodes.stop(silent, ("object",))
+    slow = strong.nodes.proxy(lend_timeout="0.2", post_quorum_timeout="0.1")
+    slow.app._services.clock = Behind()
+    dates = strong.dates("PUT")
+    assert (slow.put(PATH, body=b"new").status, len(dates())) == (503, 1)
+    # The next is not sent to it.
+    assert slow.put(PATH, body=b"newer").status == 201
+    assert slow.get(PATH).body == b"newer"
+
+
+def test_a_write_by_a_slow_clock_rules_out_what_one_copy_alone_has(strong):
+    first, second, _ = strong.primaries
+    with Away(strong.nodes, first), Away(strong.nodes, second):
+        strong.proxy.put(PATH, body=b"never acknowledged")
+    assert strong.slow.put(PATH, body=b"new").status == 201
+    strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", first)
+    assert strong.found() == (b"new", None)

@@ -8,6 +8,7 @@ from objstore.storage.engine import Absent
 from objstore.storage.memory import MemoryEngine
 from objstore.storage.pending import DeferredUpdate
 from objstore.storage.promises import HELD_S, KEPT_S
+from objstore.wire.promise import Order
 from tests.support.clock import SimClock
 from tests.support.objects import make_address, make_disk_engine, put, ts
 
@@ -269,17 +270,17 @@ def promise(engine, at, data=0, touched=None):
     engine.promise(ADDRESS, ts(at), ts(data), ts(data if touched is None else touched))
 
 
-def write(engine, how, at, is_promised=False):
+def write(engine, how, at, order=Order.BY_DATE):
     if how == "commit":
         with engine.create(ADDRESS, 3) as writer:
             writer.write(b"new")
-            writer.commit(ts(at), {"etag": "e"}, is_promised=is_promised)
+            writer.commit(ts(at), {"etag": "e"}, order=order)
     elif how == "store":
-        engine.store(ADDRESS, b"new", crc32c(b"new"), ts(at), {"etag": "e"}, is_promised=is_promised)
+        engine.store(ADDRESS, b"new", crc32c(b"new"), ts(at), {"etag": "e"}, order=order)
     elif how == "post":
-        engine.post(ADDRESS, ts(at), {}, None, is_promised=is_promised)
+        engine.post(ADDRESS, ts(at), {}, None, order=order)
     else:
-        engine.delete(ADDRESS, ts(at), is_promised=is_promised)
+        engine.delete(ADDRESS, ts(at), order=order)
 
 
 WRITES = ["commit", "store", "post", "delete"]
@@ -293,7 +294,7 @@ def test_nothing_dated_earlier_comes_before_a_promised_write(engine, how):
         write(engine, how, 20.0)
     assert refused.value.timestamp == ts(30.0)
     assert engine.live(ADDRESS).timestamp == ts(10.0)
-    write(engine, how, 30.0, is_promised=True)
+    write(engine, how, 30.0, order=Order.PROMISED)
     assert engine.live(ADDRESS).timestamp == ts(30.0)
 
 
@@ -303,23 +304,36 @@ def test_a_promise_ends_when_the_object_changes(engine, how):
     promise(engine, 30.0, 10.0)
     put(engine, ADDRESS, b"later", 40.0)
     with pytest.raises(Conflict) as refused:
-        write(engine, how, 30.0, is_promised=True)
+        write(engine, how, 30.0, order=Order.PROMISED)
     assert refused.value.timestamp == ts(40.0)
     assert whole(engine) == b"later"
 
 
+@pytest.mark.parametrize("how", WRITES)
+@pytest.mark.parametrize("there", ["store", "post", "delete"])
+def test_a_write_that_is_to_be_the_last_lies_below_nothing(engine, how, there):
+    put(engine, ADDRESS, b"old", 10.0)
+    write(engine, there, 30.0)
+    before = engine.live(ADDRESS).names
+    with pytest.raises(Conflict) as refused:
+        write(engine, how, 20.0, Order.LAST)
+    assert (refused.value.timestamp, engine.live(ADDRESS).names) == (ts(30.0), before)
+    write(engine, "store", 40.0, Order.LAST)
+    assert engine.live(ADDRESS).timestamp == ts(40.0)
+
+
 def test_a_promise_is_good_for_one_write(engine):
     promise(engine, 30.0)
-    write(engine, "store", 30.0, is_promised=True)
+    write(engine, "store", 30.0, order=Order.PROMISED)
     with pytest.raises(LostPromise):
-        write(engine, "store", 40.0, is_promised=True)
+        write(engine, "store", 40.0, order=Order.PROMISED)
 
 
 def test_a_promised_write_comes_in_time_or_not_at_all(engine, clock):
     promise(engine, 30.0)
     clock.advance(KEPT_S + 0.1)
     with pytest.raises(LostPromise):
-        write(engine, "store", 30.0, is_promised=True)
+        write(engine, "store", 30.0, order=Order.PROMISED)
     with pytest.raises(Promised):
         write(engine, "store", 20.0)
     clock.advance(HELD_S - KEPT_S)
