@@ -12,7 +12,6 @@ from objstore.config.settings import reads
 from objstore.core.policy import policy_directory
 from objstore.http.client import ConnectionPool
 from objstore.http.dispatch import BackendApp, Handler
-from objstore.object.brought import BroughtWrites
 from objstore.object.changes import OpenChanges
 from objstore.object.context import ObjectContext
 from objstore.object.delivery import HttpPeers, RowDelivery
@@ -27,6 +26,7 @@ from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.times import SpreadHandler, TimesHandler
+from objstore.object.late_writes import LateWrites
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.update import ContainerUpdates, Delivery
@@ -95,16 +95,16 @@ def build(
     # With threads of its own: while a disk is filled again, clients' reads do not stand in line behind its hashing.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk))
     read = ReadHandler(context)
-    brought = BroughtWrites(context)
+    late = LateWrites(context)
     places = PartitionPlaces(Devices(settings.devices, settings.mount_check), GreenFs())
     app = BackendApp(
         "object",
-        {"GET": read, "HEAD": read, **_writes(context, brought.recalling)},
+        {"GET": read, "HEAD": read, **_writes(context, late.recalling)},
         {
             "REPLICATE": ReplicateHandler(
                 replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, _writes(replication, brought.remembering)),
+            "SSYNC": SsyncHandler(replication, places, _writes(replication, late.remembering)),
         },
         own_handlers={
             COLLECT: CollectHandler(context),

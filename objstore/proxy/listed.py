@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
+from objstore.core.headers import title
 from objstore.http.client import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
@@ -19,7 +20,7 @@ from objstore.proxy.targets import Headers
 from objstore.proxy.write import WriteReply
 from objstore.ring.model import Node
 from objstore.runtime import green
-from objstore.wire.update_targets import CONTAINER, LISTED, Target, decode, encode, taken_of, targets_of
+from objstore.wire.update_targets import AGAIN, CONTAINER, LISTED, Target, decode, encode, taken_of, targets_of
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
 """Before each time that the write is sent again."""
@@ -61,7 +62,7 @@ def is_brought(
     etag: of the body that it had: a server that has the object no more must not take the empty one for it."""
     targets = targets_of(rows.primaries, rows.partition, use_replication=use_replication)
     own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
-    again = BackendRequest(method, place.path, [*headers, *own])
+    again = BackendRequest(method, place.path, [*headers, (title(AGAIN), "yes"), *own])
     for pause_s in _PAUSES_S:
         green.sleep(pause_s)
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
@@ -89,7 +90,7 @@ def _is_majority(services: Services, rows: Place, taken: Collection[Target]) -> 
 
 def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:
     """Who has the row; None of a server that has not done the write, or does not answer. Where there is something
-    newer, that has a row of its own."""
+    newer, it is the row of that."""
     head = exchange.head
     if head is None:
         assert exchange.failure is not None

@@ -28,7 +28,7 @@ later, as a body does below a later POST:
     X-Backend-Objstore-Last: yes
 
     409  X-Backend-Timestamp                              something later is there, or was promised
-    2xx                                                   stored; or another copy had brought it (object/brought.py)
+    2xx                                                   stored; or another copy had brought it (object/late_writes.py)
 """
 
 from __future__ import annotations

@@ -20,6 +20,7 @@ them (proxy/targets.py).
     X-Objstore-Listed: 0,2   in the answer: which of the container's replicas have taken the row, by their position in
                              X-Container-Host; "-" for none. Without it all have. A write that comes again, with the
                              timestamp that is stored, has its row sent again, and this header in any case
+    X-Backend-Objstore-Again: yes    the write is sent for its row alone: where it was replaced, that of what is there
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ QUEUE_CONTAINER = "x-delete-at-container"
 FOOTERS = {CONTAINER: "x-objstore-container", QUEUE: "x-objstore-delete-at"}
 """How the headers of each kind are named in footers."""
 LISTED = "x-objstore-listed"
+AGAIN = "x-backend-objstore-again"
 NEVER_OF_CLIENTS = frozenset(
     {SHARDING_STATE, QUEUE_CONTAINER}
     | {f"{kind}-{part}" for kind in (CONTAINER, QUEUE, ACCOUNT) for part in ("host", "device", "partition")}

@@ -1,6 +1,7 @@
 """A write is acknowledged when every later listing has it, whichever container server is away then."""
 
 import json
+import time
 
 import pytest
 
@@ -103,6 +104,39 @@ def test_rows_are_sent_again_to_who_was_slow(nodes, proxy, primaries, write, sta
     nodes.stop(primaries[2], ("container",))
     expected = {put: [("o", "application/octet-stream")], post: [("o", "text/new")], delete: []}
     assert listed(proxy) == expected.get(write, expected[put])
+
+
+@EACH
+@pytest.mark.parametrize("later", ["PUT", "DELETE"])
+@pytest.mark.parametrize("takes_rows", [True, False])
+def test_a_write_that_was_replaced_is_listed_by_what_replaced_it(
+    nodes, proxy, primaries, write, status, later, takes_rows
+):
+    """Which has not been acknowledged, for its own row has not arrived either."""
+    prepare(proxy, write)
+    refuse_rows(nodes, primaries)
+    refuses_row, replaced = nodes.refuses, []
+
+    def refuses(kind, node, environ):
+        if kind == "object" and "HTTP_X_BACKEND_OBJSTORE_AGAIN" in environ and not replaced:
+            replaced.append(nodes.proxy(consistency="available").request(later, PATH, {"Content-Type": "text/later"}))
+            refuse_rows(nodes, [] if takes_rows else primaries)
+        return refuses_row(kind, node, environ)
+
+    nodes.refuses = refuses
+    answered = write(proxy)
+    if takes_rows and (write, later) != (post, "DELETE"):
+        assert (answered, listed(proxy)) == (status, [("o", "text/later")] * (later == "PUT"))
+    else:
+        assert answered == 503
+
+
+def test_a_delete_that_meets_a_later_one_is_listed(nodes, proxy, primaries):
+    assert put(proxy) == 201
+    refuse_rows(nodes, primaries)
+    nodes.proxy(consistency="available").delete(PATH, {"X-Timestamp": f"{time.time() + 60:.5f}"})
+    refuse_rows(nodes, [])
+    assert (delete(proxy), listed(proxy)) == (404, [])
 
 
 @pytest.mark.parametrize("index", range(3))

@@ -1,0 +1,123 @@
+"""Writes whose request comes late: another copy has brought them here before, or something has replaced them.
+
+A proxy dates a write again when a majority refuses it (proxy/timestamps.py). But one that a majority has had, by
+whatever way, may have been read: dated again, it would come back after what has replaced it. So a server remembers what
+it was brought, and answers the late request for it as if it had done that itself. The memory is shared by the server's
+workers, and need not outlast a request: a write is forgotten when another takes its place in the table.
+
+A write that was replaced is listed by the row of what is there now. That one may not be acknowledged yet, and its row
+on no majority: so it is sent for the late write, too (proxy/listed.py).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import mmap
+
+from objstore.core.errors import Conflict
+from objstore.core.headers import LATER, is_true
+from objstore.core.names import BackendPath
+from objstore.http.dispatch import Handler
+from objstore.http.errors import refused
+from objstore.http.request import Request
+from objstore.http.response import Response, plain
+from objstore.http.status import HTTPStatus, is_success
+from objstore.object.context import ObjectContext
+from objstore.object.update import MoreHeaders, Report, container_replicas
+from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
+from objstore.wire import update_targets
+from objstore.wire.container_update import ContainerUpdate, listed
+from objstore.wire.object_read import CHANGED
+from objstore.wire.promise import Order
+from objstore.wire.times import timestamp_in
+from objstore.wire.update_targets import AGAIN, LISTED
+
+_SLOTS = 1 << 14
+_KEY_BYTES = 8
+_DONE = {"PUT": HTTPStatus.CREATED, "POST": HTTPStatus.ACCEPTED, "DELETE": HTTPStatus.NO_CONTENT}
+_REPLACED = frozenset({HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND})
+
+
+class LateWrites:
+    """Made before the workers are forked. It wraps the handlers of PUT, POST and DELETE."""
+
+    def __init__(self, context: ObjectContext) -> None:
+        self._context = context
+        self._keys = memoryview(mmap.mmap(-1, _SLOTS * _KEY_BYTES)).cast("Q")
+
+    def remembering(self, handler: Handler) -> Handler:
+        """For what other copies bring."""
+
+        def handle(request: Request) -> Response:
+            response = handler(request)
+            # A tombstone is stored where there was nothing, too.
+            is_stored = is_success(response.status) or response.headers.get(CHANGED) == request.timestamp().internal
+            if is_stored and response.status != HTTPStatus.CONFLICT and LATER not in response.headers:
+                key = self._key(request)
+                self._keys[key % _SLOTS] = key
+            return response
+
+        return handle
+
+    def recalling(self, handler: Handler) -> Handler:
+        """For what proxies send."""
+
+        def handle(request: Request) -> Response:
+            try:
+                response = handler(request)
+            except Conflict as error:
+                response = refused(error, {})
+            return self._late(request, response) if response.status in _REPLACED else response
+
+        return handle
+
+    def _late(self, request: Request, refusal: Response) -> Response:
+        is_last = Order.of(request.header) is Order.LAST
+        was_brought = is_last and (key := self._key(request)) == self._keys[key % _SLOTS]
+        if not (was_brought or (is_last and _is_deleted_later(request, refusal)) or is_true(request.header(AGAIN))):
+            return refusal
+        rows = {LISTED: refusal.headers[LISTED]} if LISTED in refusal.headers else self._report(request)
+        if not was_brought:
+            refusal.headers |= rows
+            return refusal
+        _, address = self._context.locate(request)
+        own = self._context.vote(address) | self._context.primaries(address)
+        return plain(_DONE[request.method], headers={**rows, **own})
+
+    def _report(self, request: Request) -> MoreHeaders:
+        """Send the row of what is there, if that is the write or later."""
+        path, address = self._context.locate(request)
+        stored = self._context.engine.open(address)
+        if not isinstance(stored, Absent):
+            stored.close()
+        if stored.timestamp is None or stored.timestamp < request.timestamp():
+            return update_targets.listed(())
+        reports = [Report(_row(path, address.policy_index, stored), container_replicas(request, path))]
+        return self._context.updates.send(address.device, address.policy_index, reports, is_again=True)
+
+    def _key(self, request: Request) -> int:
+        """With the ETag: two proxies may have given one date to different bodies."""
+        _, address = self._context.locate(request)
+        etag = (request.header("etag") or "").strip('"') if request.method == "PUT" else ""
+        write = (address.device, address.policy_index, address.hash_hex, request.method, request.timestamp().internal)
+        return int.from_bytes(hashlib.blake2b(ascii((write, etag)).encode(), digest_size=_KEY_BYTES).digest())
+
+
+def _is_deleted_later(request: Request, refusal: Response) -> bool:
+    """Then a DELETE counts as done, though nothing was written."""
+    is_gone = request.method == "DELETE" and refusal.status == HTTPStatus.NOT_FOUND
+    return is_gone and timestamp_in(refusal.headers, CHANGED) > request.timestamp()
+
+
+def _row(path: BackendPath, policy_index: int, stored: StoredObject | Absent) -> ContainerUpdate:
+    """As the write that came last has sent it."""
+    if isinstance(stored, Absent):
+        assert stored.timestamp is not None
+        return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)
+    size, content_type, etag = listed(stored.size, stored.headers)
+    if stored.content_type_timestamp > stored.data_timestamp:
+        content_type = stored.headers.get(CONTENT_TYPE, "")
+    return ContainerUpdate(
+        "PUT", *path.of_object, policy_index, stored.data_timestamp,
+        size, content_type, etag, stored.content_type_timestamp, stored.timestamp,
+    )  # fmt: skip
