@@ -102,7 +102,7 @@ class LevelRead:
         calls, counted = self._calls, self._counted()
         asked = first.node.index or 0
         primary = asked if asked in counted else next(iter(counted))
-        own = counted[primary]
+        own, had_vote = counted[primary], primary in self.voters.indexes
         others = [each for each, digest in counted.items() if not own.has_all_of(digest, self._with_rows)]
         if others or primary != asked:
             calls.let_go(first)
@@ -114,8 +114,8 @@ class LevelRead:
             while calls.active and self._first is None:
                 for exchange in calls.wait():
                     self._take(exchange)
-            if self._first is None:
-                return
+            if self._first is None or (had_vote and primary not in self.voters.indexes):
+                return  # Or it has lost what it had, just now.
             first = self._first
         assert first.head is not None
         self.status = first.head.status

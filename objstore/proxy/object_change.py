@@ -77,27 +77,29 @@ class Changes:
         request, stamp = change.request, change.stamp
         for _ in range(ATTEMPTS - 1):
             written = write(Turn(stamp, Order.LAST))
-            raised = later(request, stamp, written.replies, self._services.clock.now())
+            raised = later(request, stamp, written.votes, self._services.clock.now())
             if raised is None:
                 return stamp, written
-            lacking = written.quorum.quorum - sum(has_taken(reply, request.method) for reply in written.replies)
+            lacking = written.quorum.quorum - sum(has_taken(reply, request.method) for reply in written.votes)
             if lacking <= 0:
-                return self._raised(change, stamp, raised, write) or (stamp, written)
+                # A majority has it. What it met may never have been answered, and must not show afterwards.
+                again = self.if_unchanged(change, stamp, raised, write)
+                return (raised, again) if again is not None and is_success(again.status) else (stamp, written)
             if lacking <= sum(node.index is not None for node in written.replicas.unanswered):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)  # With those who are silent a majority may have it.
             stamp = raised
         return stamp, write(Turn(stamp, Order.LAST))
 
-    def _raised(
-        self, change: Change, stamp: Timestamp, raised: Timestamp, write: Callable[[Turn], Write]
-    ) -> tuple[Timestamp, Write] | None:
-        """A majority has the write, and somebody else something later. If that never got an answer it must not show
-        afterwards: the write gets a later date, as long as nothing has replaced it."""
+    def if_unchanged(
+        self, change: Change, seen: Timestamp, stamp: Timestamp, write: Callable[[Turn], Write]
+    ) -> Write | None:
+        """write() with that date, if a majority has nothing later than `seen`. It is to change nothing that a reader
+        finds, but to rule out what a minority has with a date between the two. None where it was not done."""
         promises = Promises(self._services, change.place, self.headers(change), use_replication=change.is_replicated)
-        if promises.ask(raised, Times(stamp, stamp, True)) is not Outcome.GIVEN:
+        if promises.ask(stamp, Times(seen, seen, True)) is not Outcome.GIVEN:
             return None
-        written = write(Turn(raised, Order.PROMISED))
-        return (raised, written) if is_success(written.status) else None
+        written = write(Turn(stamp, Order.PROMISED))
+        return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
     def comparison(self, change: Change) -> Comparison | None:
         """None for a write without a condition."""

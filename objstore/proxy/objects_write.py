@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.headers import is_true, title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, text_of
+from objstore.core.timestamp import Timestamp
 from objstore.http.access import denial
 from objstore.http.environ import CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.request import Request
@@ -27,7 +30,8 @@ from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import timestamp_of
 from objstore.proxy.write import Write
 from objstore.runtime.media_types import guess_media_type
-from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
+from objstore.wire.times import timestamp_in
 
 _RESERVED_EXTRA = 64
 """Characters that a name of the system may have beyond the limit: that of a version is the object's, and a time."""
@@ -94,9 +98,11 @@ class ObjectWrites:
         if isinstance(written, Response):
             return written
         stamp, write = written
+        if write.status == HTTPStatus.NOT_FOUND and write.stored:
+            return self._not_found(change, stamp, write)
         if write.quorum.is_contested:
             if self._is_gone(change, opened):
-                return failure(HTTPStatus.NOT_FOUND)
+                return self._not_found(change, stamp, write)
             if change.place.settings.is_strong:
                 # Having been read it is on a majority.
                 written = self._changes.carry_out(change._replace(stamp=stamp), None, describe)
@@ -106,6 +112,17 @@ class ObjectWrites:
         if is_success(write.status) and not self._changes.is_listed(change, stamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return write_answer(write, _SHOWN_AFTER_POST)
+
+    def _not_found(self, change: Change, stamp: Timestamp, write: Write) -> Response:
+        """The answer to a POST that was done by who has missed the DELETE. It would show on the next body, if a clock
+        that is behind dates that before it; so the DELETE gets a date after it."""
+        if change.place.settings.is_strong:
+            absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
+            seen = max(timestamp_in(headers, CHANGED) for headers in absent)
+            remove = partial(self._remove, change._replace(expires=None))
+            if self._changes.if_unchanged(change, seen, Timestamp(max(seen, stamp).ticks + 1), remove) is None:
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return failure(HTTPStatus.NOT_FOUND)
 
     def _is_gone(self, change: Change, opened: Headers) -> bool:
         """Whether what some replica still has was deleted later, or has expired: as a reader hears it who asks for the
@@ -127,18 +144,17 @@ class ObjectWrites:
         if isinstance(admitted, Response):
             return admitted
         change = self._change(request, path, *admitted, may_expire=False)
-
-        def remove(turn: Turn) -> Write:
-            plan = self._changes.plan(change, [*self._changes.headers(change, turn), NO_BODY])
-            return self._services.delete(change.place, plan, order=turn.order, use_replication=change.is_replicated)
-
-        written = self._changes.carry_out(change, self._changes.comparison(change), remove)
+        written = self._changes.carry_out(change, self._changes.comparison(change), partial(self._remove, change))
         if isinstance(written, Response):
             return written
         stamp, write = written
         if not self._changes.is_listed(change, stamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return write_answer(write)
+
+    def _remove(self, change: Change, turn: Turn) -> Write:
+        plan = self._changes.plan(change, [*self._changes.headers(change, turn), NO_BODY], method="DELETE")
+        return self._services.delete(change.place, plan, order=turn.order, use_replication=change.is_replicated)
 
     def _admitted(self, request: Request, path: ClientPath) -> tuple[int, ContainerInfo] | Response:
         """(policy index, the container) when the client may change the object; else the refusal."""

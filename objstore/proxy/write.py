@@ -106,6 +106,14 @@ class Write:
         is_open = self.quorum.needs_all and self.replicas.unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
 
+    @property
+    def votes(self) -> Sequence[WriteReply]:
+        """The replies, where consistency is strong: a primary without a vote is no more than a handoff."""
+        if len(self._voting) == self.replicas.count:
+            return self.replies
+        slots = self._voting.values()
+        return [reply if reply.slot in slots else reply._replace(is_primary=False) for reply in self.replies]
+
     def reply_for(self, status: int) -> WriteReply | None:
         """The first reply of that status: the one whose headers and text the client gets."""
         return next((reply for reply in self.replies if reply.status == status), None)

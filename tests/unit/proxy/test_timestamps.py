@@ -263,3 +263,15 @@ def test_a_write_by_a_slow_clock_rules_out_what_one_copy_alone_has(strong):
     assert strong.slow.put(PATH, body=b"new").status == 201
     strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", first)
     assert strong.found() == (b"new", None)
+
+
+def test_a_post_that_found_nothing_does_not_show_on_what_a_slow_clock_puts_there(strong):
+    behind, other, _ = strong.primaries
+    strong.slow.put(PATH, body=b"old")
+    with Away(strong.nodes, behind):
+        strong.slow.delete(PATH)
+    assert strong.proxy.post(PATH, {"X-Object-Meta-Colour": "blue"}).status == 404
+    strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", behind)
+    assert strong.slow.put(PATH, body=b"new").status == 201
+    strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", other)
+    assert strong.found() == (b"new", None)
