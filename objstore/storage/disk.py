@@ -134,7 +134,7 @@ class DiskEngine:
         if content_type_timestamp is not None:
             kept[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
         name = meta_name(timestamp, content_type_timestamp)
-        layout, admission = self._layout(address.device), Admission(timestamp, order, self._machine)
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._machine, is_post=True)
         self._write(layout, address, b"", name, Metadata(address.name, kept), next_part_power, admission)
 
     def delete(

@@ -160,7 +160,7 @@ class MemoryEngine:
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        self._admit(address, timestamp, order)
+        self._admit(address, timestamp, order, is_post=True)
         kept = {TIMESTAMP: timestamp.internal, **headers}
         if content_type_timestamp is not None:
             kept[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
@@ -196,9 +196,9 @@ class MemoryEngine:
     def unkept(self, address: ObjectAddress) -> list[Unkept]:
         return unkept(self.promises.get(_place(address)), self.earlier_promises.get(_place(address)), self._machine())
 
-    def _admit(self, address: ObjectAddress, timestamp: Timestamp, order: Order) -> None:
+    def _admit(self, address: ObjectAddress, timestamp: Timestamp, order: Order, *, is_post: bool = False) -> None:
         found = self.promises.get(_place(address))
-        Admission(timestamp, order, self._machine).check(found, address.name, lambda: self.live(address))
+        Admission(timestamp, order, self._machine, is_post).check(found, address.name, lambda: self.live(address))
         if order is Order.PROMISED:
             del self.promises[_place(address)]
 

@@ -85,18 +85,32 @@ class Admission(NamedTuple):
     timestamp: Timestamp
     order: Order
     machine: Callable[[], Machine]
+    is_post: bool = False
 
     def check(self, found: Promise | None, name: str, live: Callable[[], LiveSet]) -> None:
         """found: what is promised for the object; live: its names in effect. Raises Promised; or Conflict where
         something later is there, and LostPromise."""
-        present = NOTHING if self.order is Order.BY_DATE else live()
-        if present.timestamp is not None and present.timestamp > self.timestamp:
-            raise Conflict(name, present.timestamp)
+        if self.order is not Order.BY_DATE:
+            present = live()
+            if present.timestamp is not None and self._is_outdated(present, present.timestamp):
+                raise Conflict(name, present.timestamp)
         if self.order is Order.PROMISED:
             if found is None or not found.is_good(self.timestamp, present, self.machine()):
                 raise LostPromise(name)
-        elif found is not None and self.timestamp < found.timestamp and found.holds_off(self.machine()):
+        elif found is not None and self._is_held_off(found, live) and found.holds_off(self.machine()):
             raise Promised(name, found.timestamp)
+
+    def _is_outdated(self, present: LiveSet, touched: Timestamp) -> bool:
+        """A promised write counts as done where it is outdated: so not a body or tombstone by a POST alone."""
+        file = present.data or present.tombstone
+        is_replaced = self.is_post or (file is not None and file.timestamp >= self.timestamp)
+        return touched > self.timestamp and (is_replaced or self.order is Order.LAST)
+
+    def _is_held_off(self, found: Promise, live: Callable[[], LiveSet]) -> bool:
+        """A later POST, too: it would show on the old body first, and then on the promised one."""
+        if self.timestamp < found.timestamp:
+            return True
+        return self.is_post and self.timestamp > found.timestamp and found.names == live().names
 
 
 def live_in(directory: str) -> LiveSet:

@@ -16,6 +16,7 @@ from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.expiries import Expiries, parse_delete_at
+from objstore.object.handlers.promise import when_unpromised
 from objstore.object.update import NO_MORE_HEADERS, MoreHeaders, Replicas, Report, cause_of, container_replicas
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
 from objstore.storage.layout import ObjectAddress
@@ -35,6 +36,13 @@ class PostHandler:
         self._expiries = Expiries(context)
 
     def __call__(self, request: Request) -> Response:
+        """One that is dated after a promised write waits for that, and is about what it leaves."""
+        return when_unpromised(
+            lambda: self._post(request),
+            lambda promised: promised.timestamp < request.timestamp() and not is_replicated(request.header),
+        )
+
+    def _post(self, request: Request) -> Response:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         delete_at_s = parse_delete_at(request, timestamp)

@@ -2,13 +2,35 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import TypeVar
+
+from objstore.core.errors import Promised
 from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.times import how_new
+from objstore.runtime import green
 from objstore.storage.layout import ObjectAddress
+from objstore.storage.promises import HELD_S
 from objstore.wire.promise import is_withdrawn, seen_in, unkept_headers
+
+T = TypeVar("T")
+_LOOK_S = 0.05
+
+
+def when_unpromised(write: Callable[[], T], waits_for: Callable[[Promised], bool]) -> T:
+    """write() when the promise that is in its way has ended in one way or another. Raises the Promised that it is not
+    to wait for."""
+    for _ in range(round(HELD_S / _LOOK_S)):
+        try:
+            return write()
+        except Promised as promised:
+            if not waits_for(promised):
+                raise
+            green.sleep(_LOOK_S)
+    return write()
 
 
 class PromiseHandler:

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from objstore.core.conditional import entity_tags
-from objstore.core.errors import BadRequest, Conflict, Promised
+from objstore.core.errors import BadRequest, Conflict
 from objstore.core.headers import LATER
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
@@ -23,13 +23,12 @@ from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.expiries import Expiries, parse_delete_at
+from objstore.object.handlers.promise import when_unpromised
 from objstore.object.intake import Intake
 from objstore.object.update import MoreHeaders, Replicas, Report, cause_of, container_replicas
-from objstore.runtime import green
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
 from objstore.storage.layout import ObjectAddress
-from objstore.storage.promises import HELD_S
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
@@ -43,8 +42,6 @@ from objstore.wire.object_put import (
 from objstore.wire.promise import Order
 
 _CRC_FOOTER = CRC_FOOTER.lower()
-_PROMISE_LOOK_S = 0.05
-_PROMISE_LOOKS = round(HELD_S / _PROMISE_LOOK_S)
 _STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-sysmeta-")
 
 
@@ -106,14 +103,7 @@ class PutHandler:
         """Raises Promised where the body is short enough to be sent again, with a later date. What is longer waits
         until the promise has ended in one way or another."""
         part_power = next_part_power(request.header)
-        for _ in range(_PROMISE_LOOKS):
-            try:
-                return body.intake.commit(timestamp, headers, part_power, order)
-            except Promised:
-                if not body.is_framed:
-                    raise
-                green.sleep(_PROMISE_LOOK_S)
-        return body.intake.commit(timestamp, headers, part_power, order)
+        when_unpromised(lambda: body.intake.commit(timestamp, headers, part_power, order), lambda _: body.is_framed)
 
     def _parse(self, request: Request) -> _Upload | None:
         """None: there is neither Content-Length nor chunked encoding. Raises BadRequest."""

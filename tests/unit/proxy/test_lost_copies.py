@@ -119,6 +119,25 @@ def test_where_all_have_lost_something_what_is_left_counts(nodes, proxy, kind, h
     assert shown(proxy, kind) == WHOLE[kind]
 
 
+@pytest.mark.parametrize("kind", ["container"])
+def test_a_listing_is_not_read_from_who_has_lost_it_since_the_first_question(nodes, proxy, kind):
+    behind, _, away = places(proxy, kind)
+    nodes.unplug(away)
+    with Away(nodes, behind, "containers"):
+        assert proxy.put(PATH, body=b"new").status == 201
+    asked = []
+
+    def refuses(_, number, environ):
+        if environ["REQUEST_METHOD"] == "GET":
+            asked.append(number)
+            if asked.count(number) == 2:
+                lose(nodes, number, kind)
+        return False
+
+    nodes.refuses = refuses
+    assert proxy.request("GET", CONTAINER).status == 503
+
+
 CHANGES = {
     "PUT": (lambda proxy: proxy.put(PATH, body=b"newer").status, 201),
     "large PUT": (lambda proxy: proxy.put(PATH, body=b"x" * 100_000).status, 201),

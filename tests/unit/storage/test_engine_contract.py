@@ -322,6 +322,27 @@ def test_a_write_that_is_to_be_the_last_lies_below_nothing(engine, how, there):
     assert engine.live(ADDRESS).timestamp == ts(40.0)
 
 
+@pytest.mark.parametrize("order", [Order.BY_DATE, Order.PROMISED], ids=["brought", "sent"])
+def test_a_later_post_comes_after_the_promised_write(engine, order):
+    put(engine, ADDRESS, b"old", 10.0)
+    promise(engine, 30.0, 10.0)
+    with pytest.raises(Promised):
+        write(engine, "post", 40.0)
+    write(engine, "store", 30.0, order)
+    write(engine, "post", 40.0)
+    assert (whole(engine), engine.live(ADDRESS).timestamp) == (b"new", ts(40.0))
+
+
+@pytest.mark.parametrize("how", WRITES)
+def test_a_later_post_stands_in_for_no_promised_write_but_a_post(engine, clock, how):
+    put(engine, ADDRESS, b"old", 10.0)
+    promise(engine, 30.0, 10.0)
+    clock.advance(HELD_S + 0.1)
+    write(engine, "post", 40.0)
+    with pytest.raises(Conflict if how == "post" else LostPromise):
+        write(engine, how, 30.0, Order.PROMISED)
+
+
 def test_a_promise_is_good_for_one_write(engine):
     promise(engine, 30.0)
     write(engine, "store", 30.0, order=Order.PROMISED)
