@@ -4,6 +4,9 @@
     404, 412, 304 …   it was not done, and this is why: that too says what was there
     5xx, no answer    it may have been done, or may be yet, or never
 
+The one exception: a PUT that fails while its container is deleted may have been done, and taken back
+(doc/operations/consistency.md).
+
 Every write of an object or of metadata has a tag of its own, which is part of the metadata: what a reader finds says
 by itself who wrote it. A container is such a name too, one without content.
 """
@@ -119,7 +122,23 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
         answered = each.answered if each.is_known else NEVER
         for path, need, effect in _said(each):
             found[path].append(Access(each.sent, answered, need, effect, content, each.tag, each))
+        if _may_be_taken_back(each, operations):
+            if each.is_known:
+                found[each.path].append(Access(each.sent, NEVER, ANYTHING, Effect.PUT, content, each.tag, each))
+            own = Need(False, frozenset({content}))
+            found[each.path].append(Access(each.sent, NEVER, own, Effect.DELETE, of=each))
     return found
+
+
+def _may_be_taken_back(put: Operation, operations: Iterable[Operation]) -> bool:
+    """Whether it is a PUT that failed while its container was deleted."""
+    if _EFFECTS.get(put.verb) is not Effect.PUT or put.is_of_container or (put.is_known and put.status != 404):
+        return False
+    deletions = (each for each in operations if each.verb is Verb.DELETE and each.path == put.container)
+    return any(
+        (each.is_done or not each.is_known) and each.sent < put.answered and put.sent < each.answered
+        for each in deletions
+    )
 
 
 def _said(each: Operation) -> Iterator[tuple[str, Need, Effect | None]]:

@@ -60,8 +60,10 @@ FINE = {
     "not there to be tagged": ["make c", "post m 404", "put a", "post m", "get a m"],
     "full": ["make c", "put a", "remove 409", "delete", "delete 404", "remove"],
     "no container": ["make c", "remove", "put a 404", "see -", "make d", "put a", "see d"],
+    "taken back": ["make c", "| put a 404", "get a", "remove", "get -"],
 }
 WRONG = {
+    "not taken back": (["make c", "remove", "put a 404", "make d", "get a"], Kind.FOREIGN, "c/o", [4]),
     "old": (["make c", "put a", "put b", "get a"], Kind.OLD, "c/o", [1, 2, 3]),
     "back": (["make c", "put a", "delete", "get a"], Kind.BACK, "c/o", [1, 2, 3]),
     "back for a tag": (["make c", "put a", "delete", "post m"], Kind.BACK, "c/o", [2, 3]),
