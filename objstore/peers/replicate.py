@@ -9,8 +9,9 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import Node
-from objstore.wire import replicate_objects, stamps
+from objstore.wire import replicate_objects, stamps, summaries
 from objstore.wire.request import of_policy
+from objstore.wire.summaries import Summary
 
 STAMPS_TIMEOUT_S = 10.0
 """Nothing has to be hashed for them."""
@@ -45,6 +46,17 @@ class ReplicateCalls:
         """Whether copies there are as they were (replication/agreements.py); an answer of any status."""
         headers = [of_policy(policy_index), ("Content-Type", stamps.CONTENT_TYPE)]
         return self.client.ask(node, "REPLICATE", f"/{partition}", headers, question, answer_s=STAMPS_TIMEOUT_S)
+
+    def summaries(self, node: Node, policy_index: int, partitions: Sequence[int]) -> dict[int, Summary] | NodeFailure:
+        """Of as many of them as the node says; of none where it does not know the question."""
+        headers = [of_policy(policy_index), ("Content-Type", summaries.CONTENT_TYPE)]
+        answer = self.client.ask(
+            node, "REPLICATE", f"/{partitions[0]}", headers, summaries.question(partitions),
+            answer_bytes_max=replicate_objects.ANSWER_BYTES,
+        )  # fmt: skip
+        if isinstance(answer, NodeFailure):
+            return answer
+        return summaries.parse_answer(partitions, answer.headers, answer.body)
 
     def catch_up(
         self, node: Node, policy_index: int, partition: int, headers: Headers, body: bytes

@@ -228,7 +228,8 @@ class DiskEngine:
 
     def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> Overlooked:
         with disk_errors(device):
-            return overlooked(self._layout(device).partition(policy_index, partition), self._rules(), is_quick=is_quick)
+            directory = self._layout(device).partition(policy_index, partition)
+            return overlooked(self._fs, directory, self._rules(), is_quick=is_quick)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         directory = self._layout(device).partition(policy_index, partition)

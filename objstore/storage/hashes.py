@@ -10,7 +10,8 @@ Invariants, in the face of other processes (Swift's own among them) and of a pow
    list either does it before (and the suffix is listed again) or sees the change.
 2. While hashes.pkl exists, every line of hashes.invalid is durable. Otherwise a power cut could keep the new file and
    lose the line, and a stale digest would never be compared again. Without hashes.pkl there is no digest to be stale.
-3. A digest is stored only if hashes.pkl is still the one whose list of changes it was computed from.
+3. A digest is stored only if hashes.pkl is still the one whose list of changes it was computed from; or it is
+   computed and stored under one hold of the lock.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 
 from objstore.core import pickles
@@ -33,6 +34,8 @@ PICKLE, INVALID, LOCK = "hashes.pkl", "hashes.invalid", ".lock"
 LOCK_TIMEOUT_S = 10.0
 MAX_ATTEMPTS = 3
 """How often digests are computed again because hashes.pkl changed meanwhile, before they are used without storing."""
+FEW_SUFFIXES = 16
+"""So many are hashed under the partition's lock."""
 
 _SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
@@ -76,24 +79,70 @@ class PartitionHashes:
         list_all: look for suffix directories that hashes.pkl does not know. set_aside(path): quarantine for what is in
         the place of a hash directory and is none.
         """
-        hashes: SuffixHashes = {}
-        for _ in range(MAX_ATTEMPTS):
-            stored, is_valid = self._fold()
+
+        def wanted(stored: SuffixHashes, is_valid: bool) -> SuffixHashes:
+            """With None for what is to be computed."""
             hashes = dict(stored)
             if list_all or not is_valid:
-                found = {name for name in _listed(self._directory) if is_suffix(name)}
-                hashes = {suffix: hashes.get(suffix) for suffix in found}
+                hashes = {name: stored.get(name) for name in _listed(self._directory) if is_suffix(name)}
             for suffix in recalculate:
                 if suffix in hashes or os.path.isdir(f"{self._directory}/{suffix}"):
                     hashes[suffix] = None
-            for suffix in sorted(suffix for suffix, value in hashes.items() if value is None):
-                hashes[suffix] = hash_suffix(
-                    self._fs, f"{self._directory}/{suffix}", rules, set_aside, self._remove_empty
-                )
-            hashes = {suffix: value for suffix, value in hashes.items() if value is not None}
-            if (is_valid and hashes == stored) or self._store(stored, is_valid, hashes, rules.now):
+            return hashes
+
+        if self.changed() and (found := self._after_few_changes(wanted, rules, set_aside)) is not None:
+            return found
+        for _ in range(MAX_ATTEMPTS):
+            stored, is_valid = self._fold()
+            found = self._computed(wanted(stored, is_valid), rules, set_aside, self._remove_empty)
+            if (is_valid and found == stored) or self._store(stored, is_valid, found, rules.now):
                 break
-        return {suffix: value for suffix, value in hashes.items() if value is not None}
+        assert found is not None
+        return found
+
+    def _after_few_changes(
+        self,
+        wanted: Callable[[SuffixHashes, bool], SuffixHashes],
+        rules: CleaningRules,
+        set_aside: Callable[[str], object],
+    ) -> dict[str, str] | None:
+        """Digests that are computed under the lock, so that hashes.pkl is written once and not twice: that is most of
+        what replication costs a write. None where too many have changed for that."""
+
+        def few() -> SuffixHashes | None:
+            stored, is_valid = self._load()
+            hashes = wanted(stored | dict.fromkeys(self.changed()), is_valid)
+            return hashes if sum(digest is None for digest in hashes.values()) <= FEW_SUFFIXES else None
+
+        if (hashes := few()) is None:
+            return None
+        # Without the lock first: writers are not to wait for the disk, nor for cleaning.
+        self._computed(hashes, rules, set_aside, self._remove_empty)
+        with self.locked():
+            if (hashes := few()) is None:
+                return None
+            found = self._computed(hashes, rules, lambda path: None, self._fs.remove_directory)
+            self._write(found, True, rules.now)
+            self._truncate_list()
+        return found
+
+    def _computed(
+        self,
+        hashes: SuffixHashes,
+        rules: CleaningRules,
+        set_aside: Callable[[str], object],
+        remove_empty: Callable[[str], object],
+    ) -> dict[str, str]:
+        """With a digest for each None, or without a suffix that has none."""
+        found = dict(hashes)
+        for suffix in sorted(suffix for suffix, digest in hashes.items() if digest is None):
+            found[suffix] = hash_suffix(self._fs, f"{self._directory}/{suffix}", rules, set_aside, remove_empty)
+        return {suffix: digest for suffix, digest in found.items() if digest is not None}
+
+    def changed(self) -> set[str]:
+        """What hashes.invalid lists."""
+        listed = (self._fs.content(f"{self._directory}/{INVALID}") or b"").decode("ascii", "replace").split("\n")
+        return set(filter(is_suffix, listed))
 
     def _remove_empty(self, directory: str) -> None:
         """Under the lock: a writer that finds its directory gone makes it again and names its file under one hold."""
@@ -125,8 +174,7 @@ class PartitionHashes:
         """Bring the list of changes into hashes.pkl; (what that now says, whether it knows every suffix)."""
         with self.locked():
             hashes, is_valid = self._load()
-            listed = (self._fs.content(f"{self._directory}/{INVALID}") or b"").decode("ascii", "replace").split("\n")
-            changed = {suffix for suffix in listed if is_suffix(suffix)}
+            changed = self.changed()
             is_stored = os.path.exists(f"{self._directory}/{PICKLE}")
             if changed or not is_stored:
                 hashes.update(dict.fromkeys(changed))
@@ -141,7 +189,7 @@ class PartitionHashes:
         finally:
             os.close(fd)
 
-    def _store(self, expected: SuffixHashes, was_valid: bool, hashes: SuffixHashes, now: Timestamp) -> bool:
+    def _store(self, expected: SuffixHashes, was_valid: bool, hashes: Mapping[str, str], now: Timestamp) -> bool:
         """Replace hashes.pkl, unless somebody else did since; then False."""
         with self.locked():
             if self._load() != (expected, was_valid):
@@ -166,7 +214,7 @@ class PartitionHashes:
             return {}, False
         return value, is_valid
 
-    def _write(self, hashes: SuffixHashes, is_valid: bool, now: Timestamp | None) -> None:
+    def _write(self, hashes: Mapping[str, str | None], is_valid: bool, now: Timestamp | None) -> None:
         value: dict[str, object] = {"valid": is_valid, "updated": now.seconds if now else 0.0, **hashes}
         self._fs.replace_file(f"{self._directory}/{PICKLE}", pickles.dumps(value), mode=0o600)
 

@@ -14,8 +14,9 @@ from __future__ import annotations
 import os
 from typing import NamedTuple
 
+from objstore.runtime.fs import Fs
 from objstore.storage.cleanup import CleaningRules
-from objstore.storage.hashes import PICKLE, is_suffix
+from objstore.storage.hashes import PICKLE, PartitionHashes, is_suffix
 from objstore.storage.resolve import TOMBSTONE, resolve
 
 
@@ -26,11 +27,12 @@ class Overlooked(NamedTuple):
     looks: int = 0
 
 
-def overlooked(partition_path: str, rules: CleaningRules, *, is_quick: bool = False) -> Overlooked:
+def overlooked(fs: Fs, partition_path: str, rules: CleaningRules, *, is_quick: bool = False) -> Overlooked:
     """Of a partition that may not be there. Raises OSError."""
     try:
         hashed_ns = os.stat(f"{partition_path}/{PICKLE}").st_ctime_ns
-        suffixes = [name for name in os.listdir(partition_path) if is_suffix(name)]
+        listed = PartitionHashes(fs, partition_path).changed()
+        suffixes = [name for name in os.listdir(partition_path) if is_suffix(name) and name not in listed]
     except (FileNotFoundError, NotADirectoryError):
         return Overlooked()  # Nothing was hashed, so no digest can be wrong.
     if is_quick:

@@ -1,4 +1,4 @@
-"""REPLICATE of objects: wire/replicate_objects.py, wire/stamps.py and wire/catch_up.py."""
+"""REPLICATE of objects: wire/replicate_objects.py, wire/stamps.py, wire/summaries.py and wire/catch_up.py."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from objstore.http.request import Request
 from objstore.http.response import HTML, Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
+from objstore.object.survey import summarise
 from objstore.replication import agreements
 from objstore.storage.partitions import PartitionPlaces, is_partition
-from objstore.wire import catch_up, replicate_objects, stamps
+from objstore.wire import catch_up, replicate_objects, stamps, summaries
 
 
 class ReplicateHandler:
@@ -30,6 +31,8 @@ class ReplicateHandler:
         engine, threads = self._context.engine, self._context.threads
         if stamps.is_question(request.header):
             return agreements.answer(request, partial(self._stamps, path.device, policy_index))
+        if summaries.is_question(request.header):
+            return self._summaries(request, path.device, policy_index)
         headers = {"content-type": HTML}
         value: dict[str, str] | None
         if path.account is None:
@@ -49,6 +52,14 @@ class ReplicateHandler:
             threads.run(path.device, engine.invalidate, path.device, policy_index, path.partition, suffixes)
             value = None
         return Response(HTTPStatus.OK, headers, replicate_objects.encode(value))
+
+    def _summaries(self, request: Request, device: str, policy_index: int) -> Response:
+        context = self._context
+        asked = summaries.parse_question(request.body.read(summaries.QUESTION_BYTES + 1))
+        found = context.threads.run(
+            device, summarise, context.engine, self._places, context.clock, device, policy_index, asked
+        )
+        return Response(HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.answer(found.values()))
 
     def _stamps(self, device: str, policy_index: int, partitions: Sequence[int]) -> list[bytes]:
         now_s = self._context.clock.now().seconds

@@ -2,8 +2,8 @@
 
 A job is one partition of one policy on one device. A primary compares suffix hashes with the other primaries and brings
 them what they lack. Partitions that were found equal everywhere are one job together, a question to each other node
-whether that is still so (replication/agreements.py). A handoff brings everything to all primaries and then removes its
-own copy:
+whether that is still so (replication/agreements.py). Those that have changed are surveyed, many in one job, before any
+is compared by itself (object/survey.py). A handoff brings everything to all primaries and then removes its own copy:
 
     1. it holds the partition's replication lock, so that it cannot take its own copy for another one
     2. a batch of objects is offered to every primary; what a primary wants is sent, then offered once more
@@ -33,6 +33,7 @@ from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
 from objstore.object.passes.absences import Absences
 from objstore.object.passes.deliver import Deliverer, Delivery
 from objstore.object.passes.here import Here, RingBook
+from objstore.object.survey import Alike, summarise, survey
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.peers.replicate import RemoteHashes, ReplicateCalls
@@ -57,6 +58,7 @@ from objstore.storage.partitions import PartitionPlaces
 from objstore.storage.removal import remove_confirmed, remove_partition
 from objstore.storage.replica import Replica, inventory, suffixes
 from objstore.storage.unreported import boot_id, unsafe_since
+from objstore.wire.summaries import PARTITIONS_MAX, Summary
 
 _log = logging.getLogger("objstore.object-replicator")
 _LOCK_TIMEOUT_S = 5.0
@@ -88,6 +90,14 @@ class CompareJob(Job):
 
 
 @dataclass(frozen=True, slots=True)
+class SurveyJob(Job):
+    """partitions: of which the device was a primary when they were found; their copies are likely to be alike."""
+
+    policy_index: int
+    partitions: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class CatchUpJob(Job):
     """The device may lack something that it has acknowledged."""
 
@@ -95,7 +105,7 @@ class CatchUpJob(Job):
     lacking: Lacking
 
 
-ReplicateJob = PartitionJob | CompareJob | CatchUpJob
+ReplicateJob = PartitionJob | CompareJob | SurveyJob | CatchUpJob
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +143,7 @@ class ObjectReplicator:
         self._patrol: Patrol[tuple[str, ...]] = Patrol(self.clock.monotonic)
         self._agreements: dict[tuple[str, int], Agreements] = {}
         self._agreed_by: dict[int, Ring] = {}
-        self._changed: deque[PartitionJob] = deque()
+        self._changed: deque[ReplicateJob] = deque()
 
     # Finding
 
@@ -173,7 +183,7 @@ class ObjectReplicator:
         if lacking is not None:
             yield CatchUpJob(f"{_place(device, policy_index)}: catching up", device, policy_index, lacking)
 
-    def further_jobs(self) -> Iterator[PartitionJob]:
+    def further_jobs(self) -> Iterator[ReplicateJob]:
         while self._changed:
             yield self._changed.popleft()
 
@@ -191,8 +201,20 @@ class ObjectReplicator:
         if equal:
             yield CompareJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
+        surveyed = []
         for partition in others:
-            yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
+            if partition in overlooked or self._peers(device, ring, partition) is None:
+                yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
+            else:
+                surveyed.append(partition)
+        yield from _survey_jobs(device, policy_index, surveyed)
+
+    def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[Node] | None:
+        """The other primaries; None where the device is none."""
+        if partition >= ring.partition_count:
+            return None
+        role = role_of(ring.primaries(partition), lambda node: self.here.is_device(node, device))
+        return None if role.is_handoff else role.peers
 
     def _agreements_on(self, device: str, policy_index: int, ring: Ring) -> Agreements:
         """None under another ring: it may name other nodes."""
@@ -232,16 +254,15 @@ class ObjectReplicator:
         if not isinstance(job, PartitionJob):
             return False
         number = int(job.partition)
-        return (
-            number < ring.partition_count
-            and role_of(ring.primaries(number), lambda node: self.here.is_device(node, job.device)).is_handoff
-        )
+        return number < ring.partition_count and self._peers(job.device, ring, number) is None
 
     # Doing
 
     def run(self, job: ReplicateJob) -> Counts:
         if isinstance(job, CatchUpJob):
             return self._catch_up(job)
+        if isinstance(job, SurveyJob):
+            return self._survey(job)
         return self._compare(job) if isinstance(job, CompareJob) else self._replicate(job)
 
     def _catch_up(self, job: CatchUpJob) -> Counts:
@@ -265,9 +286,39 @@ class ObjectReplicator:
         found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
         for failure in found.failures:
             _log.warning("job=%s: %s", job.key, failure.reason)
-        self._changed.extend(_partition_job(job.device, job.policy_index, each) for each in found.changed)
+        self._changed.extend(_survey_jobs(job.device, job.policy_index, [*found.changed]))
         count = len(job.partitions) - len(found.changed)
         return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
+
+    def _survey(self, job: SurveyJob) -> Counts:
+        alike = self._alike(job)
+        counts = Counter(attempted=len(alike), success=len(alike))
+        agreements = self._agreements.get((job.device, job.policy_index))
+        for partition, found in alike.items():
+            counts["hashmatch"] += len(found.others)
+            if agreements is not None:
+                agreements.note(partition, found.own, found.others)
+        for partition in job.partitions:
+            if partition not in alike:
+                counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+        return counts
+
+    def _alike(self, job: SurveyJob) -> Mapping[int, Alike]:
+        def ask(node: Node, partitions: Sequence[int]) -> Mapping[int, Summary]:
+            if self.absences.of(node) is not None:
+                return {}
+            answer = self.calls.summaries(node, job.policy_index, partitions)
+            self.absences.note(node, answer if isinstance(answer, NodeFailure) else None)
+            return {} if isinstance(answer, NodeFailure) else answer
+
+        ring = self.rings.current(job.policy_index)
+        if ring is None:
+            return {}
+        peers = {each: nodes for each in job.partitions if (nodes := self._peers(job.device, ring, each)) is not None}
+        own = self.threads.run(
+            job.device, summarise, self.engine, self.places, self.clock, job.device, job.policy_index, [*peers]
+        )
+        return survey(own, peers, ask)
 
     def _replicate(self, job: PartitionJob) -> Counts:
         counts: Counter[str] = Counter(attempted=1)
@@ -423,6 +474,15 @@ class ObjectReplicator:
 
 def _partition_job(device: str, policy_index: int, partition: int, overlooked: tuple[str, ...] = ()) -> PartitionJob:
     return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
+
+
+def _survey_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SurveyJob | PartitionJob]:
+    for first in range(0, len(partitions), PARTITIONS_MAX):
+        some = tuple(partitions[first : first + PARTITIONS_MAX])
+        if len(some) == 1:
+            yield _partition_job(device, policy_index, some[0])
+        else:
+            yield SurveyJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
 
 
 def _place(device: str, policy_index: int) -> str:

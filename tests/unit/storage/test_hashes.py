@@ -8,6 +8,7 @@ import pytest
 
 from objstore.core import pickles
 from objstore.runtime.fs import Fs
+from objstore.storage import hashes
 from objstore.storage.cleanup import CleaningRules
 from objstore.storage.hashes import PartitionHashes, hash_parts
 from objstore.storage.replica import inventory
@@ -123,21 +124,41 @@ def test_a_file_in_the_place_of_a_hash_directory_is_set_aside(tmp_path):
 
 
 class _ChangeWhileHashing(Fs):
-    """Runs an action once, just before the partition is locked the second time: to store what was hashed."""
+    """Runs an action once, just before the partition is locked that time: to store what was hashed."""
 
-    def __init__(self, action):
+    def __init__(self, action, time):
         super().__init__()
         self._action = action
-        self._locks = 0
+        self._locks_left = time
 
     def lock(self, path, timeout_s):
-        self._locks += 1
-        if self._locks == 2:
+        self._locks_left -= 1
+        if not self._locks_left:
             self._action()
         return super().lock(path, timeout_s)
 
 
-def test_a_change_while_hashing_is_never_lost(tmp_path):
+@pytest.fixture(params=[True, False], ids=["few", "many"])
+def are_few(request, monkeypatch):
+    """Whether the suffixes that have changed are hashed under the lock."""
+    monkeypatch.setattr(hashes, "FEW_SUFFIXES", 16 * request.param)
+    return request.param
+
+
+def test_after_few_changes_the_digests_are_written_once(tmp_path, are_few):
+    written = []
+
+    class Counting(Fs):
+        def replace_file(self, path, *args, **kwargs):
+            written.append(path)
+            super().replace_file(path, *args, **kwargs)
+
+    put(make_disk_engine(tmp_path), ADDRESS)
+    PartitionHashes(Counting(), str(partition(tmp_path))).current(RULES, lambda path: None)
+    assert (len(written), invalid(tmp_path), stored(tmp_path)["valid"]) == (1 if are_few else 2, "", True)
+
+
+def test_a_change_while_hashing_is_never_lost(tmp_path, are_few):
     """Another process folds the list and stores its own hashes.pkl in the middle of ours."""
     engine = make_disk_engine(tmp_path)
     put(engine, ADDRESS)
@@ -146,14 +167,14 @@ def test_a_change_while_hashing_is_never_lost(tmp_path):
         put(engine, ADDRESS, at=1_700_000_005.0)
         PartitionHashes(Fs(), str(partition(tmp_path))).current(RULES, lambda path: None)
 
-    fs = _ChangeWhileHashing(change)
+    fs = _ChangeWhileHashing(change, 1 if are_few else 2)
     assert PartitionHashes(fs, str(partition(tmp_path))).current(RULES, lambda path: None) == {
         ADDRESS.suffix: md5("1700000005.00000.data")
     }
     assert engine.hashes("sda", 0, "5") == {ADDRESS.suffix: md5("1700000005.00000.data")}
 
 
-def test_writers_and_hashers_at_once_end_with_true_digests(tmp_path):
+def test_writers_and_hashers_at_once_end_with_true_digests(tmp_path, are_few):
     engine = make_disk_engine(tmp_path)
     addresses = [make_address(f"o{n}") for n in range(6)]
     stop = threading.Event()

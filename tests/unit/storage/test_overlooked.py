@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from objstore.runtime.fs import Fs
 from objstore.storage.cleanup import CleaningRules
 from objstore.storage.overlooked import Overlooked, overlooked
 from tests.support.cluster import until
@@ -34,7 +35,7 @@ def hash_later(engine, tmp_path):
 
 
 def look(tmp_path, reclaim_age_s=1e10, **more):
-    return overlooked(str(tmp_path / "sda" / "objects" / "5"), CleaningRules(NOW, reclaim_age_s), **more)
+    return overlooked(Fs(), str(tmp_path / "sda" / "objects" / "5"), CleaningRules(NOW, reclaim_age_s), **more)
 
 
 def directory(tmp_path):
@@ -69,3 +70,10 @@ def test_a_tombstone_is_found_when_it_is_old_enough_to_go(engine, tmp_path):
 
 def test_where_nothing_was_hashed_nothing_is_overlooked(tmp_path):
     assert look(tmp_path) == Overlooked()
+
+
+@pytest.mark.parametrize("is_quick", [False, True])
+def test_what_is_listed_as_changed_is_not_overlooked(engine, tmp_path, is_quick):
+    put(engine, ADDRESS, at=1_700_000_005.0)
+    put(engine, make_address("other"))
+    assert look(tmp_path, is_quick=is_quick).suffixes == ()

@@ -198,7 +198,10 @@ def test_handoffs_can_go_first(nodes, copies):
     for name in names:
         copies.put(handoff, name)
     replicator = make_replicator(nodes, handoff, handoffs_first=True)
-    kinds = [handoff in copies.primaries_of(int(job.partition)) for job in replicator.jobs(EVERYTHING)]
+    partitions = [
+        each for job in replicator.jobs(EVERYTHING) for each in getattr(job, "partitions", 0) or [job.partition]
+    ]
+    kinds = [handoff in copies.primaries_of(int(partition)) for partition in partitions]
     assert kinds == sorted(kinds) and True in kinds and False in kinds
 
 

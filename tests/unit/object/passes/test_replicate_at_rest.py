@@ -7,12 +7,14 @@ from array import array
 import pytest
 
 from objstore.daemon.pass_ import PassReport
+from objstore.object import survey
 from objstore.object.passes.here import RingBook
 from objstore.peers.failure import NodeFailure
 from objstore.ring.fileformat import save
 from objstore.ring.model import Ring
 from objstore.runtime import stamps
 from objstore.runtime.clock import SystemClock
+from objstore.wire import summaries
 from objstore.wire.stamps import CONTENT_TYPE, STAMP
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
@@ -42,14 +44,14 @@ def replicators(nodes, copies):
 
 
 def questions(nodes):
-    """(about one partition, about whether many have changed)."""
-    kinds = [environ.get("CONTENT_TYPE") == CONTENT_TYPE for environ in nodes.asked("object", "REPLICATE")]
-    return kinds.count(False), kinds.count(True)
+    """(about one partition, about whether many are alike, about whether many have changed)."""
+    kinds = [environ.get("CONTENT_TYPE") or None for environ in nodes.asked("object", "REPLICATE")]
+    return tuple(map(kinds.count, (None, summaries.CONTENT_TYPE, CONTENT_TYPE)))
 
 
 def test_each_other_node_is_asked_one_question_about_all_that_is_shared(nodes, replicators):
     counts = run_pass(replicators[0])
-    assert questions(nodes) == (0, 3)
+    assert questions(nodes) == (0, 0, 3)
     assert counts["attempted"] == counts["success"] > 10
     assert counts["hashmatch"] == 2 * counts["attempted"]
 
@@ -62,6 +64,33 @@ def test_only_what_has_changed_is_compared(nodes, copies, replicators):
     assert {environ["PATH_INFO"].split("/")[2] for environ in nodes.asked("object", "SSYNC")} == {
         str(copies.partition(NAME))
     }
+
+
+def put_everywhere(copies):
+    for name in NAMES:
+        for node in copies.primaries(name):
+            copies.put(node, name, b"newer", RECENT + 5)
+
+
+def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(nodes, copies, replicators):
+    put_everywhere(copies)
+    for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing them has changed their stamps once more.
+        nodes.seen.clear()
+        counts = run_pass(replicators[0])
+        assert questions(nodes) == expected
+        assert counts["hashmatch"] == 2 * counts["attempted"] == 2 * counts["success"] > 20
+
+
+@pytest.mark.parametrize("patience_s", [60.0, -1.0], ids=["in time", "slow disks"])
+def test_of_many_that_have_changed_the_one_that_differs_is_mended(monkeypatch, nodes, copies, replicators, patience_s):
+    monkeypatch.setattr(survey, "PATIENCE_S", patience_s)
+    put_everywhere(copies)
+    first, *others = copies.primaries(NAME)
+    copies.put(first, NAME, b"newer", RECENT + 5)
+    counts = run_pass(replicators[first])
+    assert all(copies.read(node, NAME)[0] == b"newer" for node in others)
+    assert counts["attempted"] == counts["success"] > 10
+    assert (questions(nodes)[0] == 2) is (patience_s > 0)
 
 
 LOSSES = {
@@ -121,7 +150,7 @@ def test_a_node_that_is_away_costs_one_failure_and_is_asked_again(nodes, copies,
     calls = replicators[asker].calls
     replicators[asker].calls = OneIsAway(calls, gone)
     assert run_pass(replicators[asker])["failures"] == 1
-    assert questions(nodes) == (0, 2)
+    assert questions(nodes) == (0, 0, 2)
     shutil.rmtree(copies.directory(gone, NAME).parents[2])
     replicators[asker].calls = calls
     run_pass(replicators[asker])
@@ -139,7 +168,7 @@ def test_another_ring_ends_all_agreements(nodes, copies, replicators):
     ring = replicators[0].rings.seen[0]
     replicators[0].rings.seen[0] = Ring(ring.header, ring.rows, ring.devices)
     run_pass(replicators[0])
-    assert questions(nodes)[0] > 10
+    assert questions(nodes) == (0, 3, 0)
 
 
 def test_after_a_restart_nothing_is_compared_anew(nodes, copies, replicators, tmp_path):
@@ -148,7 +177,7 @@ def test_after_a_restart_nothing_is_compared_anew(nodes, copies, replicators, tm
     again = make_replicator(nodes, 0)
     again.memory = tmp_path
     run_pass(again)
-    assert questions(nodes) == (0, 3)
+    assert questions(nodes) == (0, 0, 3)
 
 
 def test_what_belongs_elsewhere_by_another_ring_goes_there_however_equal_it_was(nodes, copies, replicators, tmp_path):
@@ -175,7 +204,7 @@ def test_an_agreement_ends_after_a_day(nodes, copies):
         run_pass(replicator)
     nodes.seen.clear()
     run_pass(replicator)
-    assert questions(nodes) == (0, 2)
+    assert questions(nodes) == (0, 0, 2)
     clock.advance(86_400)
     run_pass(replicator)
-    assert questions(nodes) == (2, 2)
+    assert questions(nodes) == (2, 0, 2)

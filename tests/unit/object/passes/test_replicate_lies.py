@@ -149,14 +149,17 @@ def test_a_frozen_node_is_waited_for_once_and_asked_again_later(nodes, copies):
         copies.put(first, f"/AUTH_r/c/{number}")
     replicator = make_replicator(nodes, first, timeout_s=60.0)
     asked = []
-    real = replicator.calls.suffix_hashes
+    real = replicator.calls
 
     class Calls:
-        def suffix_hashes(self, node, policy_index, partition):
-            if node.id != frozen:
-                return real(node, policy_index, partition)
-            asked.append(partition)
-            return NodeFailure("frozen", is_timeout=True)
+        def __getattr__(self, name):
+            def ask(node, *question):
+                if node.id != frozen:
+                    return getattr(real, name)(node, *question)
+                asked.append(name)
+                return NodeFailure("frozen", is_timeout=True)
+
+            return ask
 
     replicator.calls = Calls()
     replicator.absences.clock = clock = SimClock(1000.0)
