@@ -113,13 +113,23 @@ class Containers:
             return refused
         self._replace_s3_acl(request.environ, account, container)
         headers = self._checked_headers(request)
-        if self._services.settings.is_strong:
-            # Else a server that has missed a DELETE would take the POST for a later PUT.
-            headers.append(container_change.OF_METADATA)
         missing = self._missing_account(request.environ, account)
         if missing is not None:
             return missing
+        if self._services.settings.is_strong:
+            return self._post_strong(request, account, container, headers)
         return self._write(request, account, container, headers, tells_account=False)
+
+    def _post_strong(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        """What a server has taken that has missed the DELETE would show when the container is made again: so 404 is the
+        answer only where nobody has."""
+        if self._infos.container(request.environ, account, container).status == HTTPStatus.NOT_FOUND:
+            return failure(HTTPStatus.NOT_FOUND)
+        # Without it such a server would take the POST for a later PUT.
+        headers = [*headers, container_change.OF_METADATA]
+        write = self._writes.send(request, "POST", account, container, headers, tells_account=False)
+        is_open = write.status == HTTPStatus.NOT_FOUND and (write.stored or write.replicas.unanswered)
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_open else write_answer(write)
 
     def delete(self, request: Request, path: ClientPath) -> Response:
         account, container = _names(path)

@@ -138,6 +138,16 @@ def test_a_listing_is_not_read_from_who_has_lost_it_since_the_first_question(nod
     assert proxy.request("GET", CONTAINER).status == 503
 
 
+def test_a_post_that_found_no_container_does_not_show_in_the_next(nodes, proxy):
+    behind, _, away = places(proxy, "container")
+    with Away(nodes, behind, "containers"):
+        assert proxy.delete(CONTAINER).status == 204
+    assert proxy.post(CONTAINER, {"X-Container-Meta-Colour": "blue"}).status == 404
+    assert proxy.put(CONTAINER).status in (201, 202)
+    nodes.unplug(away)
+    assert "x-container-meta-colour" not in proxy.head(CONTAINER).headers
+
+
 CHANGES = {
     "PUT": (lambda proxy: proxy.put(PATH, body=b"newer").status, 201),
     "large PUT": (lambda proxy: proxy.put(PATH, body=b"x" * 100_000).status, 201),
