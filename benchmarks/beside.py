@@ -8,6 +8,9 @@ machine they do more beside each request), and is asked the same by the Storage 
 processes that listen at its port, or those that are named. Where it runs on another machine, median latencies are
 compared instead. It is left with a bucket `beside-…` that can go.
 
+Daemons look at what was written for a minute after it. So both servers rest after writes (--rest), and no operation
+pays for another one. The row `… and the rest after it` has all that a server has used from the first run on.
+
 Wanted: GET of 4 KiB at most 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; PUT of 64 MiB 1.2; all else no dearer.
 """
 
@@ -20,7 +23,7 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
@@ -39,6 +42,8 @@ ROWS = 1000
 USER = "admin:admin"
 _SETTLE_S = 0.5
 """After a load: what the servers do behind their answers counts."""
+REST_S = 70.0
+"""Two passes of the replicators."""
 _LISTENS = "0A"
 
 
@@ -57,6 +62,9 @@ class Case:
     size: int = 0
     before: Callable[[int, int], Sequence[str]] = lambda number, count: ()
     kept: Sequence[str] = ()
+
+    def count_at(self, scale: float) -> int:
+        return max(2 if self.size else CONNECTIONS, int(self.count * scale))
 
 
 def _fresh(prefix: str) -> Callable[[int, int], Sequence[str]]:
@@ -103,22 +111,28 @@ class Api:
     def make_bucket(self) -> None:
         run(self._small("PUT", [""]))
 
-    def once(self, case: Case, number: int, scale: float) -> tuple[float, float]:
-        """CPU-ms for one operation, and the median latency in ms."""
-        count = max(2 if case.size else CONNECTIONS, int(case.count * scale))
-        if needed := [*case.before(number, count), *(name for name in case.kept if name not in self._kept)]:
+    def used_s(self) -> float:
+        """CPU time of the server so far."""
+        return sum(map(cpu_s, self._pids()))
+
+    def prepare(self, case: Case, runs: int, count: int) -> None:
+        """Upload what so many runs of it need."""
+        needed = [name for number in range(runs) for name in case.before(number, count)]
+        if needed := [*needed, *(name for name in case.kept if name not in self._kept)]:
             run(self._large("PUT", needed, case.size) if case.size else self._small("PUT", needed, BODY))
             self._kept.update(case.kept)
+
+    def once(self, case: Case, number: int, count: int) -> tuple[float, float]:
+        """CPU-ms for one operation, and the median latency in ms."""
         targets = case.targets(number, count)
         load = (
             self._large(case.method, targets, case.size) if case.size else self._small(case.method, targets, case.body)
         )
         time.sleep(_SETTLE_S)
-        pids = self._pids()
-        before_s = sum(map(cpu_s, pids))
+        before_s = self.used_s()
         outcome: Outcome = run(load)
         time.sleep(_SETTLE_S)
-        return (sum(map(cpu_s, pids)) - before_s) * 1000 / outcome.count, outcome.percentile(50) * 1000
+        return (self.used_s() - before_s) * 1000 / outcome.count, outcome.percentile(50) * 1000
 
     def _small(self, method: str, targets: Sequence[str], body: bytes = b"") -> Small:
         paths = [f"{self._bucket}{target}" for target in targets]
@@ -188,6 +202,20 @@ def row(case: Case, found: Sequence[Sequence[tuple[float, float]]], is_local: bo
     return f"| {case.title} | {' | '.join(f'{each:.2f}' for each in figures)} | {case.wanted:.1f} |"
 
 
+def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace, is_local: bool) -> Iterator[str]:
+    """Its rows. ways: the peer, and ours."""
+    count, (peer, own, *_) = case.count_at(options.scale), ways
+    before_s = peer.used_s(), own.used_s()
+    found = [[way.once(case, number, count) for way in ways] for number in range(options.runs)]
+    yield row(case, [*zip(*found, strict=True)], is_local)
+    if case.method in ("PUT", "DELETE"):
+        time.sleep(options.rest)
+        if is_local:
+            peer_ms = (peer.used_s() - before_s[0]) * 1000 / (count * options.runs)
+            own_ms = (own.used_s() - before_s[1]) * 1000 / (count * options.runs * (len(ways) - 1))
+            yield f"| … and the rest after it | {peer_ms:.2f} | both: {own_ms:.2f} | {own_ms / peer_ms:.2f} | | | |"
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.beside", description=__doc__.partition("\n")[0])
     parser.add_argument("--endpoint", required=True, type=urlsplit, help="of the other server: http://HOST:PORT")
@@ -198,6 +226,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--only", default=",".join(case.name for case in CASES), help="names of operations")
     parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run")
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--rest", type=float, default=REST_S, metavar="SECONDS", help="after writes")
     parser.add_argument("--dir", type=Path, help="where our cluster's temporary directory is made: on the same disk")
     return parser
 
@@ -215,18 +244,18 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
         ways = [s3(address, options.user, options.key, lambda: pids if is_local else []), *ours(cluster)]
+        cases = [case for case in CASES if case.name in options.only.split(",")]
         for way in ways:
             way.make_bucket()
+            for case in cases:
+                way.prepare(case, options.runs, case.count_at(options.scale))
+        time.sleep(options.rest)
         unit = "CPU-ms" if is_local else "p50 ms"
         print(f"| operation | the other, {unit} | ours by S3 | ratio | Storage API | ratio | wanted |", file=stdout)
         print("|---|" + "---|" * 6, file=stdout)
-        for case in CASES:
-            if case.name in options.only.split(","):
-                found: list[list[tuple[float, float]]] = [[] for _ in ways]
-                for number in range(options.runs):
-                    for runs, way in zip(found, ways, strict=True):
-                        runs.append(way.once(case, number, options.scale))
-                print(row(case, found, is_local), file=stdout, flush=True)
+        for case in cases:
+            for line in measured(case, ways, options, is_local):
+                print(line, file=stdout, flush=True)
     except LoadError as error:
         print(f"beside: {error}", file=sys.stderr)
         return 1

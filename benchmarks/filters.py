@@ -5,7 +5,8 @@
 One cluster of its own (objstore up --no-daemons, four nodes, three replicas), whose proxy is given the one pipeline and
 the other in turn, so that whatever drifts drifts for both. Printed for GET and PUT of 4 KiB: CPU-ms per operation of
 all server processes with either, median over the rounds, and by how many percent the default one is dearer. The
-mandatory pipeline has tempauth besides, or there would be no token, and the cache, as everybody has.
+mandatory pipeline has tempauth besides, or there would be no token, and the cache, as everybody has. `concerned` is the
+default one without the filters that only hand such a request on: the most that routing around them could save.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ PIPELINES = {
     "proxy-server",
     "default": "",
 }
+PASSED_THROUGH = "healthcheck container_sync bulk tempurl formpost ratelimit staticweb container-quotas account-quotas"
 
 
 def main(argv: Sequence[str]) -> int:
@@ -47,7 +49,9 @@ def main(argv: Sequence[str]) -> int:
 
 
 def measure(cluster: Cluster, rounds: int, scale: float) -> dict[str, dict[str, float]]:
-    pipelines = PIPELINES | {"default": " ".join(cluster.setting("pipeline:main", "pipeline").split())}
+    default = cluster.setting("pipeline:main", "pipeline").split()
+    concerned = [name for name in default if name not in PASSED_THROUGH.split()]
+    pipelines = PIPELINES | {"default": " ".join(default), "concerned": " ".join(concerned)}
     cluster.start("--no-daemons")
     site = Site(cluster, cluster.login(), scale, 1)
     benches = [bench for bench in site.benches() if bench.name in ("get-4k", "put-4k")]
