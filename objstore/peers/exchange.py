@@ -84,6 +84,9 @@ class Finder(Protocol):
 
     def answer(self, node: Node, request: BackendRequest) -> Found | None: ...
 
+    def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
+        """The answer of one of them, if it knows that so many have the same copy."""
+
 
 @dataclass(frozen=True, slots=True)
 class Caller:

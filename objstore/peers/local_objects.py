@@ -9,7 +9,8 @@ for.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import unquote
@@ -47,6 +48,7 @@ _SERVER = "object-server"
 _READS = frozenset({"GET", "HEAD", TIMES})
 _CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range"})
 _DELETE_AT = "x-delete-at"
+_dates_of = itemgetter(WRITTEN, CHANGED)
 
 
 class Drives(NamedTuple):
@@ -65,6 +67,7 @@ class LocalObjects:
         self._fs = CachedFs()
         self._recent = RecentAnswers()
         self._path = self._partition = self._name = self._hash = ""
+        self._declined: BackendRequest | None = None
 
     @classmethod
     def beside(cls, swift_dir: Path, secrets: HashSecrets) -> LocalObjects | None:
@@ -86,30 +89,44 @@ class LocalObjects:
 
     def answer(self, node: Node, request: BackendRequest) -> Found | None:
         """What the node's server would answer; None where it has to be asked."""
-        here = self._drives.get(node.address)
-        if here is None or request.method not in _READS:
+        if request is self._declined or node.address not in self._drives:
             return None
-        policy_index = 0
-        for name, value in request.headers:
-            known = name.lower()
-            if known in _CONDITIONS:
+        policy_index = _policy_of_plain(request)
+        return None if policy_index is None else self._answer(node, request.method, policy_index, request.path)
+
+    def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
+        """The answer of one of these, where so many of them are here and have the same copy."""
+        here = [node for node in nodes if node.address in self._drives]
+        if len(here) < count or (policy_index := _policy_of_plain(request)) is None:
+            return None
+        found = self._answer(here[0], request.method, policy_index, request.path)
+        if found is None:
+            self._declined = request  # Too large, as a rule: another copy would be opened in vain, too.
+            return None
+        dates = _dates_of(found.head.headers)
+        for node in here[1:count]:
+            other = self._answer(node, TIMES, policy_index, request.path)
+            if other is None or _dates_of(other.head.headers) != dates:
                 return None
-            if known == POLICY_INDEX:
-                policy_index = int(value)
+        return here[0], found
+
+    def _answer(self, node: Node, method: str, policy_index: int, path: str) -> Found | None:
+        server = node.address
+        here = self._drives[server]
         try:
-            address = self._address(node.name, policy_index, request.path)
+            address = self._address(node.name, policy_index, path)
             # First: a copy that has caught up in between must not vouch for what was read before.
-            if not self._votes_of(node.address, here, policy_index).has(node.name, address.partition):
+            if not self._votes_of(server, here, policy_index).has(address.device, address.partition):
                 return None
-            directory = DeviceLayout(here.devices.path(node.name)).object(address)
+            directory = DeviceLayout(here.devices.path(address.device)).object(address)
             status = self._fs.directory_status(directory)
             stamp = status.st_ino, status.st_mtime_ns, status.st_ctime_ns
-            found = self._recent.find(directory, request.method, stamp)
+            found = self._recent.find(directory, method, stamp)
             if found is None:
                 is_settled = self._recent.is_settled(stamp)
-                found = self._read(directory, address, request.method)
+                found = self._read(directory, address, method)
                 if found is not None and is_settled:
-                    self._recent.keep(directory, request.method, stamp, found)
+                    self._recent.keep(directory, method, stamp, found)
             return found
         except (OSError, DomainError, DamagedObject, OtherName):
             return None
@@ -146,6 +163,18 @@ class LocalObjects:
             return None
         headers = {CHANGED: live.timestamp.internal, WRITTEN: live.data.timestamp.internal}
         return Found(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
+
+
+def _policy_of_plain(request: BackendRequest) -> int | None:
+    """The index of its policy; None for a request that is no plain read."""
+    policy_index = 0
+    for name, value in request.headers:
+        known = name.lower()
+        if known in _CONDITIONS:
+            return None
+        if known == POLICY_INDEX:
+            policy_index = int(value)
+    return policy_index if request.method in _READS else None
 
 
 def object_headers(stored: StoredObject) -> dict[str, str]:

@@ -12,10 +12,11 @@ all primaries were away, by a policy that allows that.
 from __future__ import annotations
 
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.exchange import Exchange
+from objstore.peers.exchange import BackendRequest, Exchange, Found
 from objstore.proxy.agreement import Agreement
 from objstore.proxy.primary_calls import PrimaryCalls
 from objstore.proxy.voters import Voters
+from objstore.ring.model import Node
 from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.times import Times
 
@@ -25,6 +26,18 @@ _DATES = (WRITTEN, CHANGED)
 _WITH_COPY = frozenset(
     {HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE}
 )
+
+
+class FoundRead:
+    """As an AgreedRead that has run, where a majority of the copies is on this machine and nobody had to be asked."""
+
+    __slots__ = ("status", "heads", "winner")
+
+    def __init__(self, request: BackendRequest, node: Node, found: Found) -> None:
+        self.status = found.head.status
+        self.heads: dict[int, dict[str, str]] = {}
+        self.winner = Exchange(node, slot=0, interim=False)
+        self.winner.settle(request, found)
 
 
 class AgreedRead:

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from urllib.parse import unquote
 
 from objstore.core.headers import is_true
@@ -23,7 +24,7 @@ from objstore.core.names import text_of
 from objstore.http.environ import Environ
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.agreed_read import AgreedRead
+from objstore.proxy.agreed_read import AgreedRead, FoundRead
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.level_read import LevelRead
 from objstore.proxy.object_policy import object_policy
@@ -64,17 +65,22 @@ class Infos:
 
     def account(self, environ: Environ, account: str, *, fresh: bool = False) -> AccountInfo:
         """fresh: as it is now, not as it was when somebody asked last."""
-        life_s = self._services.settings.recheck_account_existence
-        found = self._known(f"/{account}", lambda: self._fetch_account(environ, account), life_s, fresh)
+        name = f"/{account}"
+        found = None if fresh else self._cached(name)
+        if found is None:
+            life_s = self._services.settings.recheck_account_existence
+            found = self._fetched(name, partial(self._fetch_account, environ, account), life_s, fresh)
         assert isinstance(found, AccountInfo)
         return found
 
     def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
         """Of a container whose account exists; in an account that does not, no container does. fresh: not as it was
         when somebody asked last: what it holds changes all the time."""
-        life_s = self._services.settings.recheck_container_existence
         name = f"/{account}/{container}"
-        found = self._known(name, lambda: self._fetch_container(environ, account, container), life_s, fresh)
+        found = None if fresh else self._cached(name)
+        if found is None:
+            life_s = self._services.settings.recheck_container_existence
+            found = self._fetched(name, partial(self._fetch_container, environ, account, container), life_s, fresh)
         assert isinstance(found, ContainerInfo)
         if not account.startswith(self._services.cluster.limits.auto_create_account_prefix):
             owner = self.account(environ, account)
@@ -122,17 +128,14 @@ class Infos:
         if left_s:
             green.sleep(left_s)
 
-    def _known(
+    def _fetched(
         self, name: str, fetch: Callable[[], AccountInfo | ContainerInfo], life_s: float, fresh: bool
     ) -> AccountInfo | ContainerInfo:
-        """Cached, or fetched. Whoever finds somebody fetching waits for him, once, and looks into the cache again: when
-        an entry ends, all requests of that moment need it."""
-        if not fresh:
-            found = self._cached(name)
-            if found is None and (fetched := self._fetching.get(name)) is not None:
-                fetched.wait()
-                found = self._cached(name)
-            if found is not None:
+        """Whoever finds somebody fetching waits for him, once, and looks into the cache again: when an entry ends, all
+        requests of that moment need it."""
+        if not fresh and (fetched := self._fetching.get(name)) is not None:
+            fetched.wait()
+            if (found := self._cached(name)) is not None:
                 return found
         stamp, asked_s = self._services.generations.stamp(name), self._services.clock.monotonic()
         self._fetching[name] = done = green.Future()
@@ -216,7 +219,7 @@ class Infos:
             *trace_headers(environ),
         ]
         replicated = uses_replication(environ)
-        read: Read | AgreedRead | LevelRead
+        read: Read | AgreedRead | FoundRead | LevelRead
         if policy_index is not None:
             headers.append(of_policy(policy_index))
             request = BackendRequest("HEAD", place.path + query, headers)

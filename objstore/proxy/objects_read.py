@@ -13,7 +13,7 @@ from objstore.http.request import Request
 from objstore.http.response import HTML, Response
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendRequest, Exchange, wait_for_some
-from objstore.proxy.agreed_read import AgreedRead
+from objstore.proxy.agreed_read import AgreedRead, FoundRead
 from objstore.proxy.answers import failure
 from objstore.proxy.headers import answered, object_headers, trace_headers
 from objstore.proxy.info import Infos
@@ -112,7 +112,7 @@ class ObjectReads:
 _WITH_LENGTH_OF_BODY = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED})
 
 
-def _absent(request: Request, read: Read | AgreedRead) -> Response:
+def _absent(request: Request, read: Read | AgreedRead | FoundRead) -> Response:
     """Nobody has it. If-Match asks for something to match: on nothing it fails (RFC 9110, 13.1.1)."""
     status = read.status
     if status == HTTPStatus.NOT_FOUND and request.header("if-match") is not None:

@@ -11,6 +11,7 @@ import logging
 import random
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
+from itertools import filterfalse
 from typing import NamedTuple, Protocol
 
 from objstore.config.cluster import Cluster
@@ -21,7 +22,7 @@ from objstore.http.environ import Environ
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Caller, Finder, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.proxy.agreed_read import AgreedRead
+from objstore.proxy.agreed_read import AgreedRead, FoundRead
 from objstore.proxy.error_limit import ErrorLimiter
 from objstore.proxy.fault import FaultLog
 from objstore.proxy.level_read import LevelRead
@@ -213,12 +214,17 @@ class Services:
         is_agreed: bool = False,
         is_thorough: bool = False,
         use_replication: bool = False,
-    ) -> Read | AgreedRead:
+    ) -> Read | AgreedRead | FoundRead:
         """Ask for an object, or how it is. The read has run. is_newest: the newest copy there is. is_agreed: as a
         majority has it, whatever the policy. is_thorough: see AgreedRead."""
-        if not (place.settings.is_strong or is_agreed) or len(place.primaries) == 1:
-            answers_required = len(place.primaries) if is_newest else 1
+        primaries = place.primaries
+        if not (place.settings.is_strong or is_agreed) or len(primaries) == 1:
+            answers_required = len(primaries) if is_newest else 1
             return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
+        if self._finder is not None and not (is_thorough or use_replication):
+            usable = [*filterfalse(self._errors.is_limited, primaries)]
+            if (found := self._finder.agreed(usable, majority(len(primaries)), request)) is not None:
+                return FoundRead(request, *found)
         agreed = AgreedRead(self.primary_calls(place, request, use_replication), is_thorough=is_thorough)
         agreed.run()
         if not agreed.knows_nothing:

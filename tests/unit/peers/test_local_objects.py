@@ -132,3 +132,38 @@ def test_the_servers_here_are_those_whose_files_lie_beside_swift_conf(tmp_path, 
 
 def test_a_machine_without_object_servers_asks(tmp_path):
     assert LocalObjects.beside(tmp_path, SECRETS) is None
+
+
+@pytest.fixture
+def copies(tmp_path, local):
+    """(two servers here with the same object, three nodes of which the last is elsewhere, who reads them)."""
+    servers = [ObjectNode(tmp_path / name) for name in "ab"]
+    nodes = [Node(make_device(number, device="sdb1", ip=f"10.0.0.{number}", port=6200), number) for number in range(3)]
+    for server in servers:
+        assert server.put("/sdb1/5/a/c/o", b"body").status == 201
+    drives = {
+        node.address: Drives(Devices(server.root, False), str(server.root))
+        for node, server in zip(nodes, servers, strict=False)
+    }
+    return servers, nodes, LocalObjects(drives, SECRETS)
+
+
+def test_a_majority_that_is_here_agrees_without_anybody_being_asked(copies):
+    _, nodes, local = copies
+    node, found = local.agreed(nodes[::-1], 2, BackendRequest("GET", "/5/a/c/o", []))
+    assert (node, found.head.status, found.body) == (nodes[1], 200, b"body")
+    assert local.agreed(nodes, 3, BackendRequest("GET", "/5/a/c/o", [])) is None
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [("Range", "bytes=0-1")])) is None
+
+
+@pytest.mark.parametrize("which", [0, 1])
+@pytest.mark.parametrize("change", ["PUT", "POST", "DELETE", "no vote"])
+def test_copies_that_differ_do_not(copies, which, change):
+    servers, nodes, local = copies
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is not None
+    if change == "no vote":
+        withhold(Fs(), servers[which].root / "sdb1")
+    else:
+        later = {"X-Timestamp": "1895238401.00000", "Content-Type": "text/plain", "Content-Length": "0"}
+        assert servers[which].call(change, "/sdb1/5/a/c/o", later).status < 300
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is None
