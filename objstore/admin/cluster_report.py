@@ -28,7 +28,7 @@ _OF_ALL = ("copies", "ring")
 
 
 @dataclass(frozen=True, slots=True)
-class _Told:
+class _Finding:
     """A reason with the step that helps. machine: whose shell the step is for, "" for this one."""
 
     reason: Reason
@@ -51,25 +51,25 @@ def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: A
     here = Fields(mine, "status")
     found = list(_reasons(here))
     if others.good:
-        found = [told for told in found if told.reason.what != "copies"]
+        found = [finding for finding in found if finding.reason.what != "copies"]
         found += _missing_copies(directory, [here, *others.good.values()])
     for machine, report in others.good.items():
-        found += [told for told in _reasons(report, machine) if _is_its_own(told.reason, report)]
+        found += [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
     found += [
-        _told_here(Reason(Verdict.DEGRADED, "unknown", name, f"{name} does not say how it is: {problem}"), directory)
+        _finding_here(Reason(Verdict.DEGRADED, "unknown", name, f"{name} does not say how it is: {problem}"), directory)
         for name, problem in others.problems.items()
-        if not any(told.reason.what == "unknown" and told.reason.node == name for told in found)
+        if not any(finding.reason.what == "unknown" and finding.reason.node == name for finding in found)
     ]
-    found.sort(key=lambda told: told.reason.severity is not Verdict.DATA_AT_RISK)
+    found.sort(key=lambda finding: finding.reason.severity is not Verdict.DATA_AT_RISK)
     silent = [
         {"name": name, "state": "silent", "problem": problem, "drives": [], "daemons": []}
         for name, problem in others.problems.items()
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
     return {
-        "verdict": verdict(told.reason for told in found).value,
-        "reasons": [_shown(told) for told in found],
-        "consistency": consistency(directory, [told.reason for told in found]),
+        "verdict": verdict(finding.reason for finding in found).value,
+        "reasons": [_shown(finding) for finding in found],
+        "consistency": consistency(directory, [finding.reason for finding in found]),
         "nodes": sorted([*nodes, *silent], key=lambda node: (len(node["name"]), node["name"])),
     }
 
@@ -91,14 +91,14 @@ def checked(report: Fields) -> Fields:
     return report
 
 
-def _reasons(report: Fields, machine: str = "") -> Iterator[_Told]:
+def _reasons(report: Fields, machine: str = "") -> Iterator[_Finding]:
     for each in report.objects("reasons", _LIST_MAX):
         try:
             severity = Verdict(each.text("severity"))
         except ValueError:
             raise BadFields(f"reasons: severity: expected one of {', '.join(Verdict)}") from None
         reason = Reason(severity, each.text("what"), each.text("node"), each.text("text", _TEXT_MAX))
-        yield _Told(reason, each.text("step", _TEXT_MAX), machine)
+        yield _Finding(reason, each.text("step", _TEXT_MAX), machine)
 
 
 def _is_its_own(reason: Reason, report: Fields) -> bool:
@@ -108,12 +108,12 @@ def _is_its_own(reason: Reason, report: Fields) -> bool:
     return reason.what not in _OF_ALL
 
 
-def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> Iterator[_Told]:
+def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> Iterator[_Finding]:
     """Of partitions that miss copies on several machines, none of those knows it."""
     lost = {each for report in reports for each in _lost(report)}
     with contextlib.suppress(DomainError, ConfigError, OSError):  # What is wrong with rings is a reason already.
         copies = tuple(copies_left(Rings(directory).rings, lost))
-        yield from (_told_here(reason, directory) for reason in reasons(Facts(copies=copies), 0))
+        yield from (_finding_here(reason, directory) for reason in reasons(Facts(copies=copies), 0))
 
 
 def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
@@ -121,17 +121,17 @@ def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
         yield (each.text("ip"), each.number("port")), each.text("drive")
 
 
-def _told_here(reason: Reason, directory: ClusterDirectory) -> _Told:
-    return _Told(reason, shown_reason(reason, str(directory.root))["step"])
+def _finding_here(reason: Reason, directory: ClusterDirectory) -> _Finding:
+    return _Finding(reason, shown_reason(reason, str(directory.root))["step"])
 
 
-def _shown(told: _Told) -> dict[str, str]:
-    reason = told.reason
+def _shown(finding: _Finding) -> dict[str, str]:
+    reason = finding.reason
     return {
         "severity": reason.severity.value,
         "what": reason.what,
         "node": reason.node,
         "text": reason.text,
-        "step": told.step,
-        "machine": told.machine,
+        "step": finding.step,
+        "machine": finding.machine,
     }

@@ -12,7 +12,7 @@ from objstore.middleware.tempauth_keys import KeyPair
 from objstore.middleware.tempauth_users import User
 
 _LIST_MAX = 1_000_000
-_NOT_TOLD = (
+_NOT_SHOWN = (
     "keys and secrets are shown when they are made: ask for this one on a node, by its directory, or make another"
 )
 
@@ -48,10 +48,10 @@ class RemoteUsers:
         return known[f"{account}:{name}"]
 
     def key(self, account: str, name: str) -> str:
-        raise UserError(f"{account}:{name}: {_NOT_TOLD}")
+        raise UserError(f"{account}:{name}: {_NOT_SHOWN}")
 
     def secret(self, key_id: str) -> str:
-        raise UserError(f"{key_id}: {_NOT_TOLD}")
+        raise UserError(f"{key_id}: {_NOT_SHOWN}")
 
     def add(self, user: NewUser) -> list[str]:
         return self._changed("POST", "users", user=str(user), groups=list(user.groups), key=user.key)

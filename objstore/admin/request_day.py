@@ -29,18 +29,18 @@ def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[l
     # Here, because it brings the whole conversation of agents along.
     from objstore.admin.machines import ask_others
 
-    others = ask_others(directory, lambda client, node: _heard(client.report(node, "requests")), ANSWER_S)
+    others = ask_others(directory, lambda client, node: _spans_of(client.report(node, "requests")), ANSWER_S)
     days = [read(directory.request_history, now_s, STEP), *others.good.values()]
     return [_shown(span) for span in together(days, now_s, step)], others.problems
 
 
-def told(directory: ClusterDirectory) -> dict[str, Any]:
+def day_report(directory: ClusterDirectory) -> dict[str, Any]:
     """What this machine tells others."""
     spans = read(directory.request_history, time.time(), STEP)
     return {"spans": [[span.began_s, span.minutes, *span.total.numbers] for span in spans if span.minutes]}
 
 
-def _heard(answer: Fields) -> list[Span]:
+def _spans_of(answer: Fields) -> list[Span]:
     """The inverse. Raises BadFields."""
     spans = answer.plain().get("spans")
     try:

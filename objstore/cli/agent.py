@@ -11,7 +11,7 @@ from functools import partial
 
 from objstore.admin import token_keys
 from objstore.admin.node_report import node_report
-from objstore.admin.request_day import told
+from objstore.admin.request_day import day_report
 from objstore.admin.user_nodes import change_here, put_keys_here
 from objstore.cli import rsync_daemon
 from objstore.cli.watchdog import spawn_watchdog
@@ -100,7 +100,7 @@ def _prepared(directory: ClusterDirectory) -> tuple[_Rounds, agent.Agent, ssl.SS
             users=partial(change_here, directory) if directory.has_proxy else None,
             token_keys=partial(token_keys.change_here, directory) if directory.has_proxy else None,
             access_keys=partial(put_keys_here, directory) if directory.has_proxy else None,
-            reports={"status": partial(node_report, directory), "requests": partial(told, directory)},
+            reports={"status": partial(node_report, directory), "requests": partial(day_report, directory)},
         )
         tls = server_context(str(directory.etc / CERTIFICATE_FILE), str(directory.etc / KEY_FILE))
     except DomainError as error:

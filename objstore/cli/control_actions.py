@@ -108,19 +108,19 @@ def reload(files: Sequence[PidFile], terminal: Terminal) -> bool:
 
 def _signal_all(files: Sequence[PidFile], number: signal.Signals, terminal: Terminal) -> list[PidFile]:
     """Those that run and got the signal. The pid file of what does not run is removed."""
-    told = []
+    signalled = []
     for file in files:
         try:
-            is_told = file.send(number)
+            is_signalled = file.send(number)
         except PermissionError:
             raise CommandError(f"{file.server}: it belongs to another user; try as root", code=FAILED) from None
-        if is_told:
+        if is_signalled:
             terminal.say(f"{file.server}: {number.name} sent ({file.conf})")
-            told.append(file)
+            signalled.append(file)
         else:
             terminal.say(f"{file.server}: not running ({file.conf})")
             file.remove()
-    return told
+    return signalled
 
 
 def _wait_until_gone(files: Sequence[PidFile], wait_s: float) -> list[PidFile]:

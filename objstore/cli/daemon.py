@@ -114,7 +114,7 @@ def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Ter
     if len(workers) == 1:
         report = _pass(plan, scope, None)
     else:
-        report = _together(results_of([partial(_told_pass, plan, scope, share) for share in workers]))
+        report = _together(results_of([partial(_reported_pass, plan, scope, share) for share in workers]))
     summary = " ".join(f"{key}={count}" for key, count in sorted(report.counts.items()))
     terminal.say(f"{name}: {report.job_count} jobs in {report.elapsed_s:.1f} s {summary}".rstrip())
     if not report.is_complete:
@@ -128,7 +128,7 @@ def _pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> PassRepo
     return runner(plan, share).run_once(scope)
 
 
-def _told_pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> dict[str, Any]:
+def _reported_pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> dict[str, Any]:
     """One process of several: run its share of a pass; the report for the parent, as JSON values."""
     try:
         return asdict(_pass(plan, scope, share))
@@ -136,19 +136,19 @@ def _told_pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> dic
         return {_REFUSED: error.lines}
 
 
-def _together(told: Sequence[dict[str, Any] | None]) -> PassReport:
+def _together(results: Sequence[dict[str, Any] | None]) -> PassReport:
     """One report of all processes; one that died has not done its part. Raises CannotStart when one could not start."""
-    for each in told:
+    for each in results:
         if each is not None and _REFUSED in each:
             raise CannotStart(each[_REFUSED])
-    reports = [PassReport(**each) for each in told if each is not None]
-    counts = sum((Counter(report.counts) for report in reports), Counter({FAILURES: told.count(None)}))
+    reports = [PassReport(**each) for each in results if each is not None]
+    counts = sum((Counter(report.counts) for report in reports), Counter({FAILURES: results.count(None)}))
     return PassReport(
         min((report.started_s for report in reports), default=0.0),
         max((report.elapsed_s for report in reports), default=0.0),
         sum(report.job_count for report in reports),
         counts,
-        len(reports) == len(told) and all(report.is_complete for report in reports),
+        len(reports) == len(results) and all(report.is_complete for report in reports),
     )
 
 

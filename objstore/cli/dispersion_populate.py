@@ -96,7 +96,7 @@ def _names(setup: Setup, place: _Place, there: Sequence[str], arguments: argpars
 
 def _put(what: str, items: Sequence[tuple[str, bytes]], setup: Setup, terminal: Terminal) -> int:
     """PUT all items; how many of them failed."""
-    began, done, failures, told = time.monotonic(), 0, 0, 0.0
+    began, done, failures, reported_s = time.monotonic(), 0, 0, 0.0
     before = setup.account.session.retried
     with ThreadPoolExecutor(setup.settings.concurrency) as pool:
         futures = [pool.submit(setup.account.put, path, body) for path, body in items]
@@ -109,11 +109,11 @@ def _put(what: str, items: Sequence[tuple[str, bytes]], setup: Setup, terminal: 
                 raise error
             done += 1
             now = time.monotonic()
-            if terminal.stderr.isatty() and now - told > _PROGRESS_S:
-                told = now
+            if terminal.stderr.isatty() and now - reported_s > _PROGRESS_S:
+                reported_s = now
                 left_s = (now - began) / done * (len(items) - done)
                 terminal.stderr.write(f"\r{what}: {done} of {len(items)}, {left_s:.0f} s left \x1b[K")
-    if told:
+    if reported_s:
         terminal.stderr.write("\r\x1b[K")
     elapsed_s, retried = time.monotonic() - began, setup.account.session.retried - before
     terminal.say(f"Created {done - failures} {what} for dispersion reporting, {elapsed_s:.0f}s, {retried} retries")

@@ -47,7 +47,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     tell(found, terminal, as_json=arguments.json, is_wide=arguments.wide)
     if arguments.kill is None:
         return OK
-    return OK if all([_told(each, arguments.kill, terminal) for each in found]) else FAILED
+    return OK if all([_signalled(each, arguments.kill, terminal) for each in found]) else FAILED
 
 
 def orphans(processes: Sequence[OurProcess], managed: Collection[int], age_s: float) -> list[OurProcess]:
@@ -69,7 +69,7 @@ def _is_managed(root: OurProcess, managed: Collection[int]) -> bool:
     )
 
 
-def _told(one: OurProcess, number: signal.Signals, terminal: Terminal) -> bool:
+def _signalled(one: OurProcess, number: signal.Signals, terminal: Terminal) -> bool:
     """Whether it got the signal, or has ended in the meantime."""
     try:
         send_if(one.pid, number, lambda process: process.title == one.title)

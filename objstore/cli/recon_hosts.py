@@ -90,18 +90,18 @@ def _ask_host(
     pool: ConnectionPool, host: Host, questions: Sequence[Question], timeout_s: float
 ) -> dict[Question, Answer]:
     answers: dict[Question, Answer] = {}
-    silence = ""
+    failure = ""
     for question in questions:
-        if silence:
-            answers[question] = Answer(problem=silence)
+        if failure:
+            answers[question] = Answer(problem=failure)
             continue
         begun_s = time.time()
         try:
             with green.deadline(timeout_s):
                 answers[question] = _ask(pool, host, question, timeout_s, begun_s)
         except (PeerError, green.TimedOut, OSError) as error:
-            silence = "did not answer in time" if isinstance(error, green.TimedOut) else str(error)
-            answers[question] = Answer(problem=silence)
+            failure = "did not answer in time" if isinstance(error, green.TimedOut) else str(error)
+            answers[question] = Answer(problem=failure)
         except ValueError as error:
             answers[question] = Answer(problem=f"answered what cannot be read ({type(error).__name__})")
     return answers

@@ -93,8 +93,8 @@ class Survey:
             headers.append(of_policy(policy_index))
         path = quoted(f"/{partition}/{'/'.join(names)}") + query
         asked = only or ring.primaries(partition)
-        heard = [node for node in asked if node.replication_address not in self._silent]
-        answers = self._asked(heard, method, path, headers)
+        responsive = [node for node in asked if node.replication_address not in self._silent]
+        answers = self._asked(responsive, method, path, headers)
         for _ in range(self.retries):
             again = [node for node, answer in answers.items() if not answer.status]
             self.retried += len(again)

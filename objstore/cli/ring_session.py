@@ -121,7 +121,7 @@ def _carry_out(change: AnyChange, arguments: argparse.Namespace, terminal: Termi
         return FAILED
     with said():
         change.prepare()
-    with said(f"objstore ring status {change.where}", is_conflict_told=False):
+    with said(f"objstore ring status {change.where}", reports_conflict=False):
         version = change.apply(plan.version)
     _say_done(change, planned, version, arguments.json, terminal)
     return OK
@@ -154,9 +154,9 @@ def _say_done(change: AnyChange, planned: Planned, version: int, as_json: bool, 
 
 
 @contextmanager
-def said(look: str = "", *, is_conflict_told: bool = True) -> Iterator[None]:
+def said(look: str = "", *, reports_conflict: bool = True) -> Iterator[None]:
     """What the holder refuses becomes the command's last lines. look: for changes, the command that shows whether one
-    that broke off was done all the same. is_conflict_told: else VersionConflict goes on as it is."""
+    that broke off was done all the same. reports_conflict: else VersionConflict goes on as it is."""
     try:
         yield
     except BrokenPipeError:
@@ -168,7 +168,7 @@ def said(look: str = "", *, is_conflict_told: bool = True) -> Iterator[None]:
     except ChangeRefused as error:
         raise CommandError(*(f"refused: {reason}" for reason in error.reasons), code=FAILED) from None
     except (VersionConflict, ForeignRing, LockTimeout) as error:
-        if isinstance(error, VersionConflict) and not is_conflict_told:
+        if isinstance(error, VersionConflict) and not reports_conflict:
             raise
         raise CommandError(f"nothing was changed: {error}", code=FAILED) from None
     except (DomainError, OSError) as error:

@@ -73,7 +73,7 @@ class Terminal:
     def say(self, text: str = "") -> None:
         print(text, file=self.stdout, flush=True)
 
-    def say_if_heard(self, text: str) -> None:
+    def say_if_open(self, text: str) -> None:
         """As say(), for who lives longer than its reader: a pipe or terminal that is gone is no reason to stop."""
         try:
             self.say(text)

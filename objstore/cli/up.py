@@ -68,11 +68,11 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         for line in banner(
             directory, terminal.environ, shows_key=shows_key, is_detached=arguments.detach, has_console=has_console
         ):
-            terminal.say_if_heard(line)
+            terminal.say_if_open(line)
 
     if not arguments.detach:
         hangup_stops = sys.stdin is not None and sys.stdin.isatty()
-        outcome = _Foreground(terminal.say_if_heard, greet)
+        outcome = _Foreground(terminal.say_if_open, greet)
         return supervise(
             directory, outcome, hangup_stops=hangup_stops, has_daemons=has_daemons, has_console=has_console
         )

@@ -29,11 +29,11 @@ def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> Other
         return OtherNodes(unknown=(("", f"other nodes: the agent of this node does not answer: {error}"),))
     except DomainError as error:
         return OtherNodes(unknown=(("", f"other nodes: {error}"),))
-    heard = [
+    answering = [
         node for node in facts.nodes if node.name not in local and node.age_s is not None and node.age_s <= SILENT_S
     ]
-    digests = {node.name: node.rings.digests for node in heard}
-    voteless = {node.name: node.voteless for node in heard}
+    digests = {node.name: node.rings.digests for node in answering}
+    voteless = {node.name: node.voteless for node in answering}
     holding = client.members.holding
     where = f"{facts.holder} ({shown((holding.ip, holding.agent_port))})"
     return OtherNodes(digests, tuple(_unknown(facts, where)), voteless)

@@ -187,8 +187,10 @@ def _header(key: str) -> Field:
 def _client_ip(exchange: Exchange, _: Disclosure) -> str | None:
     """Who says to have asked, as a load balancer tells; for reading only, nothing is allowed because of it."""
     environ = exchange.environ
-    told = environ.get("HTTP_X_CLUSTER_CLIENT_IP") or environ.get("HTTP_X_FORWARDED_FOR", "").partition(",")[0].strip()
-    return told or environ.get("REMOTE_ADDR")
+    forwarded = (
+        environ.get("HTTP_X_CLUSTER_CLIENT_IP") or environ.get("HTTP_X_FORWARDED_FOR", "").partition(",")[0].strip()
+    )
+    return forwarded or environ.get("REMOTE_ADDR")
 
 
 def _status(exchange: Exchange, _: Disclosure) -> str:

@@ -36,9 +36,9 @@ class RequestMetrics:
         return self._app(environ, start_response)
 
     def _tell(self, method: str, path: str, outcome: Outcome) -> None:
-        self._statsd.event(*self._told(method, path, outcome))
+        self._statsd.event(*self._metrics_of(method, path, outcome))
 
-    def _told(self, method: str, path: str, outcome: Outcome) -> list[Metric]:
+    def _metrics_of(self, method: str, path: str, outcome: Outcome) -> list[Metric]:
         # A proxy that hangs up early has had enough of an answer; that is no error.
         is_error = outcome.status >= HTTPStatus.BAD_REQUEST and outcome.status != HTTPStatus.NOT_FOUND
         metrics = [timed(f"{self._role}.{method}{'.errors' if is_error else ''}.timing", outcome.elapsed_s)]

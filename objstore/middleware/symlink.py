@@ -156,10 +156,10 @@ class Symlink:
             start_response(answer.status_line, _shown(answer))
             return answer.body
         try:
-            answer, told = self._follow(environ, path, answer)
+            answer, version_headers = self._follow(environ, path, answer)
         except _Refused as refused:
             return refused.response(environ, start_response)
-        start_response(answer.status_line, [*answer.header_list, *told])
+        start_response(answer.status_line, [*answer.header_list, *version_headers])
         return answer.body
 
     def _follow(
@@ -167,7 +167,7 @@ class Symlink:
     ) -> tuple[SubResponse, list[tuple[str, str]]]:
         """(the answer at the end of the links, headers that tell where that is). Raises _Refused."""
         counted, location = 0, ""
-        told: list[tuple[str, str]] = []
+        version_headers: list[tuple[str, str]] = []
         asked = environ
         for _ in range(_HOPS_AT_MOST):
             try:
@@ -176,7 +176,7 @@ class Symlink:
                 answer.discard()
                 raise _Refused(_text(HTTPStatus.CONFLICT, "The link leads to what is no name.")) from None
             if link is None:
-                return answer, [("Content-Location", location), *told] if location else []
+                return answer, [("Content-Location", location), *version_headers] if location else []
             answer.discard()
             counted += not link.extends_loop
             if counted > self._loop_max:
@@ -185,7 +185,9 @@ class Symlink:
             version_id = link.version_id(path)
             if version_id:
                 # The filter above shows the id of an object that it was asked for; of one that a link led to, we do.
-                told = told or [(VERSION_ID, version_id) if location else (VERSION_PATH, quoted(link.obj))]
+                version_headers = version_headers or [
+                    (VERSION_ID, version_id) if location else (VERSION_PATH, quoted(link.obj))
+                ]
                 location = with_id(f"/{path.version}/{path.account}/{path.container}/{path.obj}", version_id)
             else:
                 location = quoted(next_path)
@@ -206,14 +208,14 @@ class Symlink:
         if Request(environ).has_body():
             raise _Refused(_text(HTTPStatus.BAD_REQUEST, "Symlink requests require a zero byte body"))
         etag = environ.pop(environ_key(TARGET_ETAG), "").strip().strip('"')
-        told_bytes = environ.pop(environ_key(TARGET_BYTES), "")
+        stated_bytes = environ.pop(environ_key(TARGET_BYTES), "")
         etags: RowEtags = ()
         stored = {SYS_TARGET: quoted(f"{container}/{obj}")}
         if account != path.account:
             stored[SYS_ACCOUNT] = quoted(account)
-        if etag and environ.get(keys.SYNCED) and told_bytes.isascii() and told_bytes.isdigit():
+        if etag and environ.get(keys.SYNCED) and stated_bytes.isascii() and stated_bytes.isdigit():
             # Whoever brings it may not look at the target, which may come later; every GET compares the ETag.
-            stored |= {SYS_ETAG: etag, SYS_BYTES: told_bytes}
+            stored |= {SYS_ETAG: etag, SYS_BYTES: stated_bytes}
         elif etag:
             size, etags = self._checked_target(environ, path, account, container, obj, etag)
             stored |= {SYS_ETAG: etag, SYS_BYTES: size}

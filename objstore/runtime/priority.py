@@ -35,22 +35,22 @@ BACKGROUND = Priority(5, BEST_EFFORT, 6)
 units say the same (config/units.py)."""
 
 
-def background(told: Sequence[Priority], niceness: int) -> Priority:
+def background(configured: Sequence[Priority], niceness: int) -> Priority:
     """Of a process of daemons that were told these. niceness: what it was started with, which nobody lowers unasked.
     Where they differ the most urgent counts; what one was not told is as in BACKGROUND."""
     least, io_class, io_level = BACKGROUND.niceness, BACKGROUND.io_class, BACKGROUND.io_level
     assert least is not None and io_class is not None and io_level is not None
-    if any(each.niceness is not None for each in told):
-        niceness = min(least if each.niceness is None else each.niceness for each in told)
+    if any(each.niceness is not None for each in configured):
+        niceness = min(least if each.niceness is None else each.niceness for each in configured)
     else:
         niceness = max(least, niceness)
-    ios = [(each.io_class or io_class, io_level if each.io_level is None else each.io_level) for each in told]
+    ios = [(each.io_class or io_class, io_level if each.io_level is None else each.io_level) for each in configured]
     return Priority(niceness, *min(ios, default=(io_class, io_level)))
 
 
-def give_way(told: Sequence[Priority] = ()) -> list[str]:
+def give_way(configured: Sequence[Priority] = ()) -> list[str]:
     """Let those who answer clients go first, if nobody was told otherwise. As take()."""
-    return take(background(told, os.getpriority(os.PRIO_PROCESS, 0)))
+    return take(background(configured, os.getpriority(os.PRIO_PROCESS, 0)))
 
 
 def take(wanted: Priority) -> list[str]:

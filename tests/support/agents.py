@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 from objstore.admin import token_keys
 from objstore.admin.node_report import node_report
-from objstore.admin.request_day import told
+from objstore.admin.request_day import day_report
 from objstore.admin.user_nodes import change_here, put_keys_here
 from objstore.cluster import agent, drives, first_node, joining, token
 from objstore.cluster.agent_app import AgentApp
@@ -86,7 +86,7 @@ class Node:
             users=partial(change_here, self.directory),
             token_keys=partial(token_keys.change_here, self.directory),
             access_keys=partial(put_keys_here, self.directory),
-            reports={"status": partial(node_report, self.directory), "requests": partial(told, self.directory)},
+            reports={"status": partial(node_report, self.directory), "requests": partial(day_report, self.directory)},
         )
         app = AgentApp(self.agent, self._agents.blocking)
         listener = listen((self.ip, self._agents.port))

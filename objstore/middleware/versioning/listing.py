@@ -88,13 +88,13 @@ def _version_items(
     versions: Sequence[Row], links: Mapping[str, str], subdirs: Set[str], after: str, *, reverse: bool
 ) -> Iterator[_Item]:
     """links: by name, the id of the current version. subdirs: those that are listed already."""
-    told = set(subdirs)
+    seen = set(subdirs)
     newest = {after} if after else set()
     for position, row in enumerate(reversed(versions) if reverse else versions):
         if "subdir" in row:
             name = row["subdir"].removeprefix("\0")
-            if name not in told:
-                told.add(name)
+            if name not in seen:
+                seen.add(name)
                 yield name, position, {"subdir": name}
             continue
         parsed = parse_version_name(row["name"])

@@ -112,17 +112,17 @@ class S3ObjectVersions:
         at = self._time(environ, path, asked, info.read_acl)
         answer = self._as_stored(environ, path, info, at)
         is_marker = answer.status == HTTPStatus.NOT_FOUND and is_deleted(answer.headers.get("content-type", ""))
-        return _told(answer, asked, is_marker=is_marker)
+        return _with_version(answer, asked, is_marker=is_marker)
 
     def _read_current(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> SubResponse:
         answer = self._forward(environ, path, info)
         if answer.status != HTTPStatus.NOT_FOUND:
-            return _told(answer, NULL) if is_true(answer.headers.get(NULL_MARK)) else answer
+            return _with_version(answer, NULL) if is_true(answer.headers.get(NULL_MARK)) else answer
         newest = None
         with suppress(Refused):  # There is no object, whether a marker says so or not.
             newest = next(self._stored(environ, path, _FIRST_ROWS), None)
         is_marker = newest is not None and newest.is_marker
-        return _told(answer, newest.id if newest is not None and is_marker else "", is_marker=is_marker)
+        return _with_version(answer, newest.id if newest is not None and is_marker else "", is_marker=is_marker)
 
     def _as_stored(self, environ: Environ, path: ClientPath, info: ContainerInfo, at: Timestamp | None) -> SubResponse:
         """The client's request of the version that has this time, None for an object that is no version."""
@@ -152,12 +152,12 @@ class S3ObjectVersions:
         answer = call(self._app, environ)
         if answer.status == HTTPStatus.CREATED and not before.is_plain:
             self._remove_null(environ, path)
-        return _told(answer, NULL) if answer.is_success else answer
+        return _with_version(answer, NULL) if answer.is_success else answer
 
     def _delete(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> SubResponse:
         if is_enabled(info):
             answer = self._forward(environ, path, info)
-            return _told(answer, answer.headers.get(VERSION_ID.lower(), ""), is_marker=_is_done(answer))
+            return _with_version(answer, answer.headers.get(VERSION_ID.lower(), ""), is_marker=_is_done(answer))
         denied = denial(Request(environ), info.write_acl)
         if denied is not None:
             raise Refused(denied)
@@ -166,7 +166,7 @@ class S3ObjectVersions:
         answer = call(self._app, {**environ, "HTTP_X_TIMESTAMP": following(at).internal})
         if _is_done(answer) and not before.is_plain:
             self._remove_null(environ, path, but=at)
-        return _told(answer, NULL, is_marker=_is_done(answer))
+        return _with_version(answer, NULL, is_marker=_is_done(answer))
 
     def _remove_null(self, environ: Environ, path: ClientPath, *, but: Timestamp | None = None) -> None:
         """The null version that there was before the new one, which is stored by now. One that cannot be removed is the
@@ -193,7 +193,7 @@ class S3ObjectVersions:
                 raise Refused(unavailable("The version could not be removed."))
             # Whoever deleted the version after it may have made it current in the meantime.
             self._uncover(environ, path, at, is_marker=False)
-        return _told(call(Response(HTTPStatus.NO_CONTENT), environ), asked, is_marker=is_marker)
+        return _with_version(call(Response(HTTPStatus.NO_CONTENT), environ), asked, is_marker=is_marker)
 
     def _denial(
         self, environ: Environ, path: ClientPath, info: ContainerInfo, at: Timestamp | None
@@ -286,7 +286,7 @@ def _is_done(answer: SubResponse) -> bool:
     return answer.is_success or answer.status == HTTPStatus.NOT_FOUND
 
 
-def _told(answer: SubResponse, version_id: str, *, is_marker: bool = False) -> SubResponse:
+def _with_version(answer: SubResponse, version_id: str, *, is_marker: bool = False) -> SubResponse:
     """The answer with what S3 says of the version that it is about; '' for none."""
     headers = [pair for pair in answer.header_list if pair[0] != VERSION_ID]
     if version_id:
