@@ -118,7 +118,7 @@ def resolve(names: Iterable[str]) -> LiveSet:
     names = tuple(names)
     if len(names) == 1 and names[0].endswith(DATA):
         return _lone_data(names[0])
-    return _resolve(names)
+    return _resolve(names) if names else NOTHING
 
 
 @lru_cache(maxsize=1024)
