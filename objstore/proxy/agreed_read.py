@@ -66,8 +66,13 @@ class AgreedRead:
                 self._make_all_level()
             elif self._is_agreed_at_once():
                 return
+            was_levelled = False
             for _ in range(_ROUNDS_AT_MOST):
                 holders = self._listen()
+                if 0 < len(holders) < agreement.majority and not was_levelled:
+                    was_levelled = True  # Once: where the name is written all the time the copies never are.
+                    if self._make_level():
+                        continue
                 if holders:
                     if self._answer(holders):
                         return

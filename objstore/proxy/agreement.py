@@ -7,6 +7,7 @@ others, could find what was there before. So:
     two of three have the same            that is it
     one has something newer               the others are asked, too. When all have answered, the newest that a majority
                                           has or has gone beyond is it: what is newer still was never acknowledged
+    all three have something else         the newest is brought to the others; where that fails, as above
     nobody else can be asked              whoever has the newest brings it to the others; then a majority has it
 
 An object has two dates, that of its body and that of its last POST, and of each the majority decides. Who knows nothing
@@ -66,7 +67,8 @@ class Agreement:
         return not any(times.is_known for times in self._counted().values())
 
     def holders(self) -> tuple[int, ...]:
-        """Who has just what the answer is to be; nobody while that cannot be said."""
+        """Who has just what the answer is to be; nobody while that cannot be said. Where they are no majority it may
+        be a write that never had one, and that its proxy is about to date again."""
         known = _known(self._counted())
         if len(known) < self.majority:
             return ()

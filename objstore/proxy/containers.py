@@ -60,8 +60,10 @@ class Containers:
         response = listing(self._services, request, place, limit)
         if self._services.settings.is_strong and is_success(response.status) and was_deleted(response.headers):
             # It is not settled whether it is there.
-            if not self._infos.container(request.environ, account, container, fresh=True).exists:
-                return self._shown(request, failure(HTTPStatus.NOT_FOUND))
+            info = self._infos.container(request.environ, account, container, fresh=True)
+            if not info.exists:
+                is_gone = info.status == HTTPStatus.NOT_FOUND
+                return self._shown(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
             response = listing(self._services, request, place, limit)
         return self._shown(request, response)
 

@@ -42,7 +42,7 @@ MACHINE_LIFE_S = 5.0
 """A change made through another machine is seen within this time."""
 ABSENT_LIFE_FACTOR = 0.1
 _ENTRIES_AT_MOST = 10_000
-_UNSETTLED_S, _LOOK_INTERVAL_S = 5.0, 0.05
+_UNSETTLED_S, _LOOK_INTERVAL_S, _ABANDONED_S = 5.0, 0.05, 60.0
 _IS_LINK_TO_VERSION = "x-object-sysmeta-versions-symlink"
 _LINK_TARGET = "x-object-sysmeta-symlink-target"
 _CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
@@ -183,7 +183,7 @@ class Infos:
 
     def _fetch_container(self, environ: Environ, account: str, container: str) -> ContainerInfo:
         """One that was deleted, and is there for what came into it since, is not settled: as a rule that is taken back
-        (container_deletion.py). Where nobody does so it is put again, for good."""
+        (container_deletion.py). Where nobody has done so for longer than any write takes it is put again, for good."""
         services, place = self._services, self._services.container_place(account, container)
         give_up_s = green.monotonic() + _UNSETTLED_S
         while True:
@@ -194,7 +194,10 @@ class Infos:
             if green.monotonic() > give_up_s:
                 break
             green.sleep(_LOOK_INTERVAL_S)
-        stamp = after(container_info.deleted_at(headers), services.clock.now())
+        deleted_at, now = container_info.deleted_at(headers), services.clock.now()
+        if abs(now.seconds - deleted_at.seconds) < _ABANDONED_S:
+            return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE)
+        stamp = after(deleted_at, now)
         common = [("Host", "localhost"), ("X-Timestamp", stamp.internal), *trace_headers(environ)]
         request = BackendRequest("POST", place.path, [*common, ("Content-Length", "0")])
         services.write(place, same_for_all(request), use_replication=uses_replication(environ))

@@ -44,6 +44,8 @@ def dated(
         raised = later(request, stamp, written.replies, clock.now())
         if raised is None:
             break
+        if written.quorum.is_strong and _is_taken(written, request) and not _is_taken(write(stamp), request):
+            break  # A majority had it, and has something later now: it was one of several at once.
         stamp = raised
         written = write(stamp)
     return stamp, written
@@ -70,6 +72,10 @@ def has_taken(reply: WriteReply, method: str) -> bool:
     """Whether a primary has done a write, and had nothing later. A DELETE is done where there is nothing, too."""
     is_done = is_success(reply.status) or (method == "DELETE" and reply.status == HTTPStatus.NOT_FOUND)
     return reply.is_primary and is_done and not _met(reply).is_set()
+
+
+def _is_taken(written: Write, request: Request) -> bool:
+    return sum(has_taken(reply, request.method) for reply in written.votes) >= written.quorum.quorum
 
 
 def after(newest: Timestamp, now: Timestamp) -> Timestamp:

@@ -81,6 +81,7 @@ class Node:
         self.processes: dict[str, Process] = {}
         self._network = network
         self._passes: dict[str, Runner[Any]] = {}
+        self._running: set[str] = set()
         self._incarnation = 0
         self._turn = eventlet.semaphore.Semaphore()
 
@@ -221,13 +222,16 @@ class Node:
     # Daemons
 
     def run_pass(self, name: str) -> dict[str, int]:
-        """One pass of a daemon over everything; its counts. Nothing while the node is down."""
-        if not self.is_up:
+        """One pass of a daemon over everything; its counts. Nothing while the node is down, or the daemon is at one."""
+        if not self.is_up or name in self._running:
             return {}
+        self._running.add(name)
         try:
             report = self.processes["daemons"].run(self._run_pass, name)
         except Ended:
             return {"killed": 1}
+        finally:
+            self._running.remove(name)
         return dict(report.counts)
 
     def _run_pass(self, name: str) -> Any:

@@ -4,8 +4,9 @@
     404, 412, 304 …   it was not done, and this is why: that too says what was there
     5xx, no answer    it may have been done, or may be yet, or never
 
-The one exception: a PUT that fails while its container is deleted may have been done, and taken back
-(doc/operations/consistency.md).
+Two exceptions are allowed for, which doc/operations/consistency.md names. A PUT that fails while its container is
+deleted may have been done, and taken back. And the body of one without an answer may come to show under the metadata of
+a POST.
 
 Every write of an object or of metadata has a tag of its own, which is part of the metadata: what a reader finds says
 by itself who wrote it. A container is such a name too, one without content.
@@ -14,8 +15,8 @@ by itself who wrote it. A container is such a name too, one without content.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from tests.sim.register import ABSENT, ANYTHING, NEVER, PRESENT, UNKNOWN, Access, Effect, Need, State, exactly
@@ -116,11 +117,14 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
     operations = list(operations)
     contents = {(each.path, each.found.tag): each.found.content for each in operations if each.found}
     found: defaultdict[str, list[Access]] = defaultdict(list)
+    below_posts = _below_posts(operations)
     for each in operations:
         # The answer to a COPY may not say what was copied, or not come. Who finds its tag finds that, too.
         content = each.content or (contents.get((each.path, each.tag), UNKNOWN) if each.source else "")
         answered = each.answered if each.is_known else NEVER
         for path, need, effect in _said(each):
+            if (path, each.found) in below_posts:
+                need = replace(need, tag=None)
             found[path].append(Access(each.sent, answered, need, effect, content, each.tag, each))
         if _may_be_taken_back(each, operations):
             if each.is_known:
@@ -128,6 +132,18 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
             own = Need(False, frozenset({content}))
             found[each.path].append(Access(each.sent, NEVER, own, Effect.DELETE, of=each))
     return found
+
+
+def _below_posts(operations: Sequence[Operation]) -> set[tuple[str, State]]:
+    """Names, and how they are when a PUT without an answer shows under a POST that was not over before it."""
+    puts = [each for each in operations if _EFFECTS.get(each.verb) is Effect.PUT and not each.is_known]
+    posts = [each for each in operations if each.verb is Verb.POST]
+    return {
+        (put.path, State(put.content, post.tag))
+        for put in puts
+        for post in posts
+        if put.content and put.path == post.path and put.sent < post.answered
+    }
 
 
 def _may_be_taken_back(put: Operation, operations: Iterable[Operation]) -> bool:

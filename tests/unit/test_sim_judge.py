@@ -60,6 +60,7 @@ FINE = {
     "not there to be tagged": ["make c", "post m 404", "put a", "post m", "get a m"],
     "full": ["make c", "put a", "remove 409", "delete", "delete 404", "remove"],
     "no container": ["make c", "remove", "put a 404", "see -", "make d", "put a", "see d"],
+    "no answer, then below a POST": ["make c", "put a", "~ put b", "post m", "get a m", "get b m"],
     "taken back": ["make c", "| put a 404", "get a", "remove", "get -"],
 }
 WRONG = {

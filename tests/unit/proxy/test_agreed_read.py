@@ -109,6 +109,18 @@ def test_a_write_without_an_answer_never_shows_after_the_next_one(nodes, unanswe
     assert several(nodes.proxy()) == {(200, b"c")}
 
 
+def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries):
+    first, second, third = primaries
+    proxy.put(PATH, body=b"old")
+    with Away(nodes, first), Away(nodes, third):
+        proxy.put(PATH, body=b"never acknowledged")
+    with Away(nodes, first), Away(nodes, second):
+        proxy.put(PATH, body=b"nor this")
+    assert several(proxy, times=1) == {(200, b"nor this")}
+    nodes.unplug(third)
+    assert several(proxy) == {(200, b"nor this")}
+
+
 def test_what_nobody_has_is_not_found(proxy):
     assert [proxy.get(PATH).status, proxy.head(PATH).status, proxy.get(PATH, {"If-Match": "x"}).status] == [
         404,

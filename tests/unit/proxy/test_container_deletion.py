@@ -153,6 +153,8 @@ def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(
     first, second = machines
     assert first.delete(CONTAINER, {"X-Timestamp": first.app._services.clock.now().internal}).status == 204
     send_row(second)
+    assert second.get(CONTAINER).status == 503  # Who has put the object may yet take it back.
+    monkeypatch.setattr(info, "_ABANDONED_S", 0.0)
     assert [row["name"] for row in json.loads(second.get(CONTAINER).body)] == ["o"]
     looked = second.app.infos.container_with_rows({}, "AUTH_a", "c")
     assert looked.exists and not looked.was_deleted

@@ -83,7 +83,8 @@ def test_a_write_that_meets_something_later_every_time_has_the_date_of_the_last_
 
     def write(stamp):
         tried.append(stamp)
-        return SimpleNamespace(replies=[WriteReply(0, *refused(stamp.ticks + 600), b"")])
+        replies = [WriteReply(0, *refused(stamp.ticks + 600), b"")]
+        return SimpleNamespace(replies=replies, quorum=SimpleNamespace(is_strong=False))
 
     request = Request(make_environ("PUT", "/v1/a/c/o"))
     assert dated(request, SimpleNamespace(now=lambda: NOW), OWN, write)[0] == tried[-1]
@@ -275,3 +276,23 @@ def test_a_post_that_found_nothing_does_not_show_on_what_a_slow_clock_puts_there
     assert strong.slow.put(PATH, body=b"new").status == 201
     strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", other)
     assert strong.found() == (b"new", None)
+
+
+def test_a_change_of_a_container_that_was_replaced_while_it_was_under_way_does_not_come_back(strong):
+    container, colour = "/v1/AUTH_a/d", "x-container-meta-colour"
+    strong.slow.put(container)
+    last = strong.proxy.app._services.container_place("AUTH_a", "d").primaries[-1].id
+    late, go_on = [], green.Future()
+
+    def waits(kind, node, environ):
+        if (kind, node, environ["REQUEST_METHOD"]) == ("container", last, "POST") and not late:
+            late.append(node)
+            go_on.wait()
+        return False
+
+    strong.nodes.refuses = waits
+    writing = green.spawn(strong.slow.post, container, {colour: "blue"})
+    eventually(lambda: late and strong.proxy.head(container).headers.get(colour) == "blue", "it is read")
+    assert strong.proxy.post(container, {colour: "red"}).status == 204
+    go_on.set()
+    assert (writing.join().status, strong.proxy.head(container).headers[colour]) == (204, "red")
