@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 from objstore.config.boot import settings_for, swift_dir_of
@@ -99,12 +99,12 @@ def build(
     places = PartitionPlaces(Devices(settings.devices, settings.mount_check), GreenFs())
     app = BackendApp(
         "object",
-        {"GET": read, "HEAD": read, **_writes(context, late.recalling)},
+        {"GET": read, "HEAD": read, **late.of_proxies(_writes(context))},
         {
             "REPLICATE": ReplicateHandler(
                 replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, _writes(replication, late.remembering)),
+            "SSYNC": SsyncHandler(replication, places, late.of_copies(_writes(replication))),
         },
         own_handlers={
             COLLECT: CollectHandler(context),
@@ -143,13 +143,8 @@ def _votes(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Ma
     }
 
 
-def _writes(context: ObjectContext, wrapped: Callable[[Handler], Handler]) -> dict[str, Handler]:
-    handlers: dict[str, Handler] = {
-        "PUT": PutHandler(context),
-        "POST": PostHandler(context),
-        "DELETE": DeleteHandler(context),
-    }
-    return {method: wrapped(handler) for method, handler in handlers.items()}
+def _writes(context: ObjectContext) -> dict[str, Handler]:
+    return {"PUT": PutHandler(context), "POST": PostHandler(context), "DELETE": DeleteHandler(context)}
 
 
 def disk_engine(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> DiskEngine:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import hashlib
 import mmap
+from collections.abc import Mapping
 
 from objstore.core.errors import Conflict
 from objstore.core.headers import LATER, is_true
@@ -45,9 +46,16 @@ class LateWrites:
         self._context = context
         self._keys = memoryview(mmap.mmap(-1, _SLOTS * _KEY_BYTES)).cast("Q")
 
-    def remembering(self, handler: Handler) -> Handler:
-        """For what other copies bring."""
+    def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+        """For what other copies bring; by method."""
+        return {method: self._remembering(handler) for method, handler in handlers.items()}
 
+    def of_proxies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+        """For what proxies send. A POST is sent once more when others lacked the object: that is late, too."""
+        handlers = {**handlers, "POST": self._remembering(handlers["POST"])}
+        return {method: self._recalling(handler) for method, handler in handlers.items()}
+
+    def _remembering(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:
             response = handler(request)
             # A tombstone is stored where there was nothing, too.
@@ -59,9 +67,7 @@ class LateWrites:
 
         return handle
 
-    def recalling(self, handler: Handler) -> Handler:
-        """For what proxies send."""
-
+    def _recalling(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:
             try:
                 response = handler(request)
