@@ -15,7 +15,7 @@ from tests.support.namespaces import why_not
 pytestmark = pytest.mark.cluster
 
 SECONDS, SECONDS_LONG = 30, 180
-SECONDS_OF_READS = 45
+SECONDS_OF_READS = 120
 
 
 def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path):
@@ -23,10 +23,7 @@ def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path):
     assert outcome.problems == [], outcome.report
 
 
-@pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_while_links_are_cut_and_nodes_hurt(tmp_path):
-    """It is long because of a container's settings, which a DELETE that is refused hides for a moment: a run now and
-    then meets that (doc/operations/consistency.md)."""
     if reason := why_not():
         pytest.skip(reason)
     outcome = judge_reads(tmp_path, SECONDS_OF_READS, random.randrange(1 << 32))

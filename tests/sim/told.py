@@ -21,6 +21,9 @@ from enum import Enum
 
 from tests.sim.register import ABSENT, ANYTHING, NEVER, PRESENT, UNKNOWN, Access, Effect, Need, State, exactly
 
+CLOCKS_APART_S = 10.0
+"""Of proxies, at most."""
+
 
 class Verb(Enum):
     GET = "GET"
@@ -135,14 +138,14 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
 
 
 def _below_posts(operations: Sequence[Operation]) -> set[tuple[str, State]]:
-    """Names, and how they are when a PUT without an answer shows under a POST that was not over before it."""
+    """Names, and how they are when a PUT without an answer shows under a POST that may have a later date."""
     puts = [each for each in operations if _EFFECTS.get(each.verb) is Effect.PUT and not each.is_known]
     posts = [each for each in operations if each.verb is Verb.POST]
     return {
         (put.path, State(put.content, post.tag))
         for put in puts
         for post in posts
-        if put.content and put.path == post.path and put.sent < post.answered
+        if put.content and put.path == post.path and put.sent < post.answered + CLOCKS_APART_S
     }
 
 

@@ -15,11 +15,11 @@ import eventlet
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import REPLICATORS, Node
+from tests.sim.told import CLOCKS_APART_S
 from tests.sim.world import World
 
 _BEGINS_S = (0.5, 10.0)
 _LASTS_S = (1.0, 5.0, 15.0)
-_CLOCKS_APART_S = 10.0
 _RINGS_KNOWN_S = 6.0
 """Within which everybody has a new ring."""
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
@@ -195,7 +195,7 @@ class Troubles:
 
     def clocks(self, chance: random.Random) -> None:
         """One proxy's clock is behind, from the beginning."""
-        chance.choice(self._world.proxies).process.skew_s = -_CLOCKS_APART_S
+        chance.choice(self._world.proxies).process.skew_s = -CLOCKS_APART_S
 
 
 Trouble = Callable[[Troubles, random.Random], None]
