@@ -369,12 +369,13 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                 if not wanted or benches[0].name in wanted:
                     tell(f"  {benches[0].title}")
                     results.append(measure(benches, sites, options.runs))
+        # Before its files go, which on some disks takes longer than all the rest.
+        print(as_json(results) if options.json else table(results), file=stdout, flush=True)
     except (AssertionError, LoadError) as error:
         tell(f"speed: {error}")
         return 1
     finally:
         shutil.rmtree(folder, ignore_errors=True)
-    print(as_json(results) if options.json else table(results), file=stdout)
     tell(f"{time.monotonic() - started:.0f} s")
     return 0
 
