@@ -54,12 +54,14 @@ class ContainerDeletions:
                 self._open(request, account, container)
                 return write_answer(write)
             after = self._infos.container_with_rows(request.environ, account, container)
+            if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
+                break  # Those who were asked have refused, and have not heard from the one who did it.
             if not (after.exists and after.was_deleted):
                 # Once it was done, a second time finds nothing.
                 return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
             green.sleep(pause_s)
         # Nobody takes back what is there: then it stays, and so does the container.
-        self._writes.send(request, "PUT", account, container, settings(before))
+        self._writes.send(request, "PUT", account, container, [*settings(before), OPEN])
         return failure(HTTPStatus.CONFLICT)
 
     def settled(self, request: Request, account: str, container: str) -> ContainerInfo:

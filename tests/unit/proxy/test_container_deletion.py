@@ -158,3 +158,25 @@ def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(
     assert [row["name"] for row in json.loads(second.get(CONTAINER).body)] == ["o"]
     looked = second.app.infos.container_with_rows({}, "AUTH_a", "c")
     assert looked.exists and not looked.was_deleted
+
+
+def test_a_delete_that_one_server_alone_has_done_is_refused_and_undone(strong_nodes, machines, monkeypatch):
+    """The row comes to the others just before it, and they are asked how it went."""
+    first, second = machines
+    lone, other, _ = [node.id for node in first.app._services.container_place("AUTH_a", "c").primaries]
+    send = ContainerWrites.send
+
+    def sent(self, request, method, *args, **options):
+        if method == "DELETE":
+            strong_nodes.refuses = lambda kind, node, environ: (
+                (kind, node) == ("container", lone)
+                and not (environ["REQUEST_METHOD"] in ("PUT", "DELETE") and environ["PATH_INFO"].endswith("/c"))
+            )
+            send_row(second)
+        return send(self, request, method, *args, **options)
+
+    monkeypatch.setattr(ContainerWrites, "send", sent)
+    assert first.delete(CONTAINER).status == 409
+    strong_nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", other)
+    found = strong_nodes.proxy().get(CONTAINER)
+    assert (found.status, found.headers[COLOUR]) == (200, "blue")
