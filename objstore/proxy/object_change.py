@@ -54,6 +54,11 @@ class Change(NamedTuple):
     expires: int | None
     is_replicated: bool
 
+    @property
+    def is_strictly_ordered(self) -> bool:
+        """Whether its date has to be that of its place among the others, and is ours to choose."""
+        return self.place.settings.is_strong and not _is_dictated(self.request)
+
 
 class Changes:
     """One per worker."""
@@ -68,7 +73,7 @@ class Changes:
         request = change.request
         if comparison is not None:
             return comparison.carry_out(change.stamp if _is_dictated(request) else None, write)
-        if change.place.settings.is_strong and not _is_dictated(request):
+        if change.is_strictly_ordered:
             return self._once(change, write)
         return dated(request, self._services.clock, change.stamp, lambda stamp: write(Turn(stamp)))
 

@@ -107,6 +107,11 @@ class ObjectPuts:
         except WrongBody:
             return _mismatch(change.stamp)
         refused = _refused_at_the_end(change.request)
+        if comparison is None and change.is_strictly_ordered:
+            # It follows what was written while its body came: that may have had a condition, or been a POST.
+            ended = self._services.clock.now()
+            if ended > change.stamp and upload.date(ended):
+                change = change._replace(stamp=ended)
         turn = refused or (Turn(change.stamp) if comparison is None else comparison.admit(change.stamp))
         if isinstance(turn, Response):
             return turn

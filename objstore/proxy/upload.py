@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
+from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
 from objstore.peers.sinks import Piece, Sink, Sinks
 from objstore.proxy.nodes import Writing
@@ -26,7 +27,7 @@ from objstore.proxy.takeover import taken_over
 from objstore.proxy.write import Write
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c, crc_text
-from objstore.wire.object_put import CRC_FOOTER, Offers, ending, opening
+from objstore.wire.object_put import CRC_FOOTER, DATE_FOOTER, Offers, ending, opening
 
 BLOCK_BYTES = 1 << 20
 _FILL_S = 1.0
@@ -66,6 +67,7 @@ class Upload:
         self.digest = Digest()
         self.is_open = False
         self._boundary = boundary
+        self._dated: dict[str, str] = {}
         self._sinks: Sinks | None = None
 
     def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
@@ -127,6 +129,20 @@ class Upload:
 
     # Finish
 
+    def date(self, stamp: Timestamp) -> bool:
+        """Have the object stored with a later date than it was opened with; False where some server cannot."""
+        assert self._sinks is not None
+        if not all(sink.offers.dates for sink in self._sinks.live):
+            return False
+        self._dated = {DATE_FOOTER: stamp.internal}
+        replicas = self.write.replicas
+        # Who is to send the rows of another is sent the request again.
+        replicas.requests = [
+            request._replace(headers=[*{**dict(request.headers), "X-Timestamp": stamp.internal}.items()])
+            for request in replicas.requests
+        ]
+        return True
+
     def finish(self, footers: dict[str, str], *, is_promised: bool = False) -> int:
         """End the body with `footers` (the ETag is added), and wait for the verdict. is_promised: see WriteQuorum."""
         write, sinks = self.write, self._sinks
@@ -135,7 +151,7 @@ class Upload:
         sinks.drop_ended()
         if not sinks.is_enough:
             return write.status
-        footers = footers | {"Etag": self.digest.etag}
+        footers = footers | self._dated | {"Etag": self.digest.etag}
         plain = self._footers(footers)
         footers[CRC_FOOTER] = crc_text(self.digest.crc)
         checked = self._footers(footers)

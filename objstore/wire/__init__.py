@@ -17,6 +17,7 @@
     replication          of a partition of objects: what differs                 replicate_objects
                          and bringing what is lacking                            ssync
                          of an account's or container's database                 replicate_database
+                         whether the copies of many partitions are alike         summaries
                          whether copies have changed since they were compared    stamps
                          bringing all there is to a copy that may lack something catch_up
     consistent reads     how new a copy is, and making copies level              times

@@ -17,6 +17,7 @@ and what is known only at the end travels behind the body, in footers:
     < X-Obj-Multiphase-Commit: yes
     < X-Objstore-Crc: yes                                    ours: a CRC32C is checked, and the Etag believed
     < X-Objstore-Targets: yes                                ours: the footers may name more update targets
+    < X-Objstore-Dates: yes                                  ours: X-Objstore-Timestamp there may date the object later
     > --<boundary>
     > X-Document: object body
     >
@@ -47,6 +48,7 @@ from objstore.core.headers import is_true
 from objstore.wire.header_values import Header
 
 CRC_FOOTER = "X-Objstore-Body-Crc32c"
+DATE_FOOTER = "X-Objstore-Timestamp"
 MAX_HEAD_BYTES = 4096
 MAX_FOOTER_BYTES = 1 << 18
 _PIECE_BYTES = 65536
@@ -96,12 +98,13 @@ def object_length(header: Header) -> int | None:
 
 class Offers(NamedTuple):
     """What a server says in its 100 Continue: whether it commits in two phases, takes footers, believes their Etag
-    beside a CRC32C, and sends rows to targets that they name."""
+    beside a CRC32C, sends rows to targets that they name, and takes the date that they give."""
 
     commit: bool = False
     footers: bool = False
     crc: bool = False
     targets: bool = False
+    dates: bool = False
 
     def headers(self) -> list[tuple[str, str]]:
         return [(name, "yes") for name, is_offered in zip(_OFFERS, self, strict=True) if is_offered]
@@ -111,7 +114,13 @@ class Offers(NamedTuple):
         return cls(*[is_true(headers.get(name.lower())) for name in _OFFERS])
 
 
-_OFFERS = ("X-Obj-Multiphase-Commit", "X-Obj-Metadata-Footer", "X-Objstore-Crc", "X-Objstore-Targets")
+_OFFERS = (
+    "X-Obj-Multiphase-Commit",
+    "X-Obj-Metadata-Footer",
+    "X-Objstore-Crc",
+    "X-Objstore-Targets",
+    "X-Objstore-Dates",
+)
 
 
 def opening(boundary: str) -> bytes:

@@ -33,6 +33,7 @@ from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
     CRC_FOOTER,
+    DATE_FOOTER,
     FooterChecksumMismatch,
     FramedBody,
     Offers,
@@ -41,7 +42,7 @@ from objstore.wire.object_put import (
 )
 from objstore.wire.promise import Order
 
-_CRC_FOOTER = CRC_FOOTER.lower()
+_CRC_FOOTER, _DATE_FOOTER = CRC_FOOTER.lower(), DATE_FOOTER.lower()
 _STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-sysmeta-")
 
 
@@ -86,6 +87,9 @@ class PutHandler:
                 received = body.receive()
                 if isinstance(received, Response):
                     return received
+                if _DATE_FOOTER in received.footers:
+                    stated = Timestamp.parse(received.footers[_DATE_FOOTER])
+                    upload = upload._replace(timestamp=max(upload.timestamp, stated))
                 headers = self._stored_headers(request, upload, received)
                 replicas = container_replicas(request, upload.path, received.footers)
                 change.begin()
@@ -222,8 +226,9 @@ class _Body:
         if framing is None:
             self.intake.copy(self._request.body)
             return self._check({})
-        offers = Offers(commit=framing.has_commit, footers=True, crc=framing.has_crc, targets=framing.has_crc)
-        early = [*self._interim_headers.items()] if framing.has_crc else []
+        is_ours = framing.has_crc
+        offers = Offers(commit=framing.has_commit, footers=True, crc=is_ours, targets=is_ours, dates=is_ours)
+        early = [*self._interim_headers.items()] if is_ours else []
         self._request.body.continue_with([*offers.headers(), *early])
         source = FramedBody(self._request.body, framing)
         self.intake.copy(source)

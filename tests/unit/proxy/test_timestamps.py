@@ -1,6 +1,7 @@
 """Writes are dated by what is there, not by clocks alone."""
 
 import itertools
+import json
 import os
 from types import SimpleNamespace
 
@@ -296,3 +297,23 @@ def test_a_change_of_a_container_that_was_replaced_while_it_was_under_way_does_n
     assert strong.proxy.post(container, {colour: "red"}).status == 204
     go_on.set()
     assert (writing.join().status, strong.proxy.head(container).headers[colour]) == (204, "red")
+
+
+@pytest.mark.parametrize("method", ["PUT", "POST"])
+def test_a_long_upload_follows_what_was_written_meanwhile(strong, method):
+    etag = strong.proxy.put(PATH, body=b"old").headers["etag"]
+    begun, go_on = green.Future(), green.Future()
+
+    def body():
+        yield b"a"
+        begun.set()
+        go_on.wait()
+        yield b"b"
+
+    uploading = green.spawn(strong.proxy.put, PATH, chunks=body())
+    begun.wait(20)
+    assert strong.proxy.request(method, PATH, {"If-Match": etag, "X-Object-Meta-Colour": "blue"}).status in (201, 202)
+    go_on.set()
+    assert uploading.join().status == 201
+    assert strong.found() == (b"ab", None)
+    assert [row["bytes"] for row in json.loads(strong.proxy.get("/v1/AUTH_a/c").body)] == [2]
