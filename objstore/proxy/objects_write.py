@@ -30,7 +30,7 @@ from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import timestamp_of
 from objstore.proxy.write import Write
 from objstore.runtime.media_types import guess_media_type
-from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 from objstore.wire.times import timestamp_in
 
 _RESERVED_EXTRA = 64
@@ -114,13 +114,16 @@ class ObjectWrites:
         return write_answer(write, _SHOWN_AFTER_POST)
 
     def _not_found(self, change: Change, stamp: Timestamp, write: Write) -> Response:
-        """The answer to a POST that was done by who has missed the DELETE. It would show on the next body, if a clock
-        that is behind dates that before it; so the DELETE gets a date after it."""
-        if change.place.settings.is_strong:
-            absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
-            seen = max(timestamp_in(headers, CHANGED) for headers in absent)
+        """The answer to a POST that some have done. Where they have missed the DELETE it would show on the next body,
+        if a clock that is behind dates that before it; so the DELETE gets a date after it. Never over a body that is
+        not known to be deleted: one that is later, or has only expired and may be opened still."""
+        absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
+        deleted = max(timestamp_in(headers, CHANGED) for headers in absent)
+        bodies = [timestamp_in(reply.headers, WRITTEN) for reply in write.replies if is_success(reply.status)]
+        is_missed = all(body.is_set() and body < deleted for body in bodies)
+        if is_missed and change.is_strictly_ordered and not self._services.settings.allow_open_expired:
             remove = partial(self._remove, change._replace(expires=None))
-            if self._changes.if_unchanged(change, seen, Timestamp(max(seen, stamp).ticks + 1), remove) is None:
+            if self._changes.if_unchanged(change, deleted, Timestamp(max(deleted, stamp).ticks + 1), remove) is None:
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return failure(HTTPStatus.NOT_FOUND)
 

@@ -29,6 +29,7 @@ later, as a body does below a later POST:
 
     409  X-Backend-Timestamp                              something later is there, or was promised
     2xx                                                   stored; or another copy had brought it (object/late_writes.py)
+    202  X-Backend-Data-Timestamp                         a POST, also one that was promised: the body that it is about
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from objstore.storage.layout import ObjectAddress
 from objstore.storage.merge import MANIFEST, MANIFEST_AT
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import TYPE, is_replicated, next_part_power
-from objstore.wire.object_read import absence, opens_expired
+from objstore.wire.object_read import WRITTEN, absence, opens_expired
 from objstore.wire.promise import Order
 
 _SYSMETA = "x-object-sysmeta-"
@@ -70,6 +70,8 @@ class PostHandler:
             more = self._report(
                 request, path, address, stored, timestamp, content_type, typed_at, delete_at_s, replicas
             )
+        if Order.of(request.header) is not Order.BY_DATE:
+            own[WRITTEN] = stored.data_timestamp.internal
         return _accepted(stored, content_type, {**more, **own, **self._context.primaries(address)})
 
     def _write(

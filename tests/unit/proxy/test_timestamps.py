@@ -14,7 +14,9 @@ from objstore.proxy.timestamps import dated, later
 from objstore.proxy.write import WriteReply
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.fs import Fs
 from objstore.runtime.several import several
+from objstore.runtime.votes import withhold
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import Away, StorageNodes, eventually
 
@@ -317,3 +319,16 @@ def test_a_long_upload_follows_what_was_written_meanwhile(strong, method):
     assert uploading.join().status == 201
     assert strong.found() == (b"ab", None)
     assert [row["bytes"] for row in json.loads(strong.proxy.get("/v1/AUTH_a/c").body)] == [2]
+
+
+@pytest.mark.parametrize("was_deleted", [False, True])
+def test_a_post_that_found_nothing_deletes_no_body_that_is_later(strong, was_deleted):
+    """As one that was stored while consistency was not strong, and that replication has yet to bring."""
+    first, second, holder = strong.primaries
+    if was_deleted:
+        strong.proxy.delete(PATH)
+    with Away(strong.nodes, first), Away(strong.nodes, second):
+        strong.proxy.put(PATH, body=b"only copy")
+    withhold(Fs(), strong.nodes.device_root(holder) / f"sd{holder}")
+    deletions = strong.dates("DELETE")
+    assert (strong.proxy.post(PATH).status, deletions()) == (404, set())
