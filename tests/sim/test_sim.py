@@ -51,7 +51,7 @@ PROMISE_CAUGHT_BY = {
     "handoffs vote": "busy",
     "digests ignored": "killed",
     "promises forgotten": "none",
-    "a vote for an emptied disk": "emptied,in-turns",
+    "a vote for an emptied disk": "in-turns",
     "a quorum less": "busy",
     "old rings trusted": "left-behind",
 }

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from objstore.admin.request_day import cluster_day, told
+from objstore.admin.request_day import cluster_day, day_report
 from objstore.http.environ import Outcome
 from objstore.http.request_counts import RequestCounts
 from objstore.http.request_history import RequestHistory
@@ -46,4 +46,4 @@ def test_a_machine_that_does_not_answer_is_named_and_the_others_count(agents):
 
 
 def test_a_machine_without_requests_says_so(agents):
-    assert told(agents.first().directory) == {"spans": []}
+    assert day_report(agents.first().directory) == {"spans": []}
