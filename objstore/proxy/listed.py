@@ -12,9 +12,9 @@ from collections.abc import Collection, Iterable, Sequence
 
 from objstore.core.headers import title
 from objstore.http.client import PeerTimedOut
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
-from objstore.proxy.quorum import majority
+from objstore.proxy.quorum import is_done, majority
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers
 from objstore.proxy.write import WriteReply
@@ -37,7 +37,7 @@ def is_in_doubt(
     taken: set[Target] = set()
     for reply in replies:
         request = requests[reply.slot] if reply.slot < len(requests) else None
-        if request is not None and _is_done(request.method, reply.status):
+        if request is not None and is_done(request.method, reply.status):
             named = decode(CONTAINER, {name.lower(): value for name, value in request.headers}.get)
             taken.update(taken_of(named, reply.headers))
     return not _is_majority(services, rows, taken)
@@ -100,10 +100,5 @@ def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) ->
     if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         services.faults.refused(exchange.node, head.status)
         return None
-    is_known = _is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
+    is_known = is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
     return taken_of(targets, head.headers) if is_known else None
-
-
-def _is_done(method: str, status: int) -> bool:
-    """Whether a server with this answer has done the write: a DELETE leaves a tombstone where there was nothing."""
-    return is_success(status) or (method == "DELETE" and status == HTTPStatus.NOT_FOUND)

@@ -22,7 +22,7 @@ from objstore.proxy.promises import Outcome, Promises
 from objstore.proxy.quorum import quorum_size
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers, RequestPlan, Servers, deal, deal_backwards, serving, target_headers
-from objstore.proxy.timestamps import ATTEMPTS, dated, has_taken, later
+from objstore.proxy.timestamps import ATTEMPTS, dated, later, short_of_quorum
 from objstore.proxy.write import Write
 from objstore.ring.model import Node, Ring
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
@@ -85,8 +85,8 @@ class Changes:
             raised = later(request, stamp, written.votes, self._services.clock.now())
             if raised is None:
                 return stamp, written
-            lacking = written.quorum.quorum - sum(has_taken(reply, request.method) for reply in written.votes)
-            if lacking <= 0:
+            lacking = short_of_quorum(written, request.method)
+            if not lacking:
                 # A majority has it. What it met may never have been answered, and must not show afterwards.
                 again = self.if_unchanged(change, stamp, raised, write)
                 return (raised, again) if again is not None and is_success(again.status) else (stamp, written)

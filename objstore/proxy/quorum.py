@@ -64,6 +64,11 @@ def majority(replica_count: int) -> int:
     return replica_count // 2 + 1
 
 
+def is_done(method: str, status: int) -> bool:
+    """Whether a server with this answer has done the write: a DELETE leaves a tombstone where there was nothing."""
+    return is_success(status) or (method == "DELETE" and status == HTTPStatus.NOT_FOUND)
+
+
 class WriteQuorum:
     """The votes of one write, and the rules by which they are counted:
 

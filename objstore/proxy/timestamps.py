@@ -16,7 +16,8 @@ from random import randrange
 from objstore.core.headers import LATER
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.request import Request
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
+from objstore.proxy.quorum import is_done
 from objstore.proxy.write import Write, WriteReply
 from objstore.runtime.clock import Clock
 from objstore.wire.object_read import CHANGED
@@ -44,7 +45,8 @@ def dated(
         raised = later(request, stamp, written.replies, clock.now())
         if raised is None:
             break
-        if written.quorum.is_strong and _is_taken(written, request) and not _is_taken(write(stamp), request):
+        was_taken = written.quorum.is_strong and not short_of_quorum(written, request.method)
+        if was_taken and short_of_quorum(write(stamp), request.method):
             break  # A majority had it, and has something later now: it was one of several at once.
         stamp = raised
         written = write(stamp)
@@ -68,14 +70,10 @@ def later(request: Request, stamp: Timestamp, replies: Iterable[WriteReply], now
     return after(newest, now)
 
 
-def has_taken(reply: WriteReply, method: str) -> bool:
-    """Whether a primary has done a write, and had nothing later. A DELETE is done where there is nothing, too."""
-    is_done = is_success(reply.status) or (method == "DELETE" and reply.status == HTTPStatus.NOT_FOUND)
-    return reply.is_primary and is_done and not _met(reply).is_set()
-
-
-def _is_taken(written: Write, request: Request) -> bool:
-    return sum(has_taken(reply, request.method) for reply in written.votes) >= written.quorum.quorum
+def short_of_quorum(written: Write, method: str) -> int:
+    """How many more primaries with a vote would have to have done a write, with nothing later there."""
+    done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
+    return max(0, written.quorum.quorum - sum(not _met(reply).is_set() for reply in done))
 
 
 def after(newest: Timestamp, now: Timestamp) -> Timestamp:

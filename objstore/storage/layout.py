@@ -48,8 +48,7 @@ class DeviceLayout(NamedTuple):
 
     def object(self, address: ObjectAddress) -> str:
         """The hash directory."""
-        data, hash_hex = policy_directory("objects", address.policy_index), address.hash_hex
-        return f"{self.path}/{data}/{address.partition}/{hash_hex[-SUFFIX_LENGTH:]}/{hash_hex}"
+        return f"{self.partition(address.policy_index, address.partition)}/{address.suffix}/{address.hash_hex}"
 
     def temporary(self, policy_index: int) -> str:
         return f"{self.path}/{policy_directory('tmp', policy_index)}"
