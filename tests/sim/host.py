@@ -203,7 +203,7 @@ class SimHub(epolls.Hub):
         for listener in filter(None, listeners):
             try:
                 listener.cb(listener.fileno)
-            except Exception:
+            except Exception:  # As eventlet's hub does: it is printed, and the listener dropped.
                 self.squelch_exception(listener.fileno, sys.exc_info())
 
 

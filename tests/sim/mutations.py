@@ -11,6 +11,7 @@ from typing import Any
 
 from objstore.account.passes.reap import AccountReaper
 from objstore.container.passes.reconcile import ContainerReconciler
+from objstore.core.timestamp import ZERO
 from objstore.db import rows
 from objstore.db.tail import Tail
 from objstore.http.response import Response
@@ -20,7 +21,7 @@ from objstore.object.passes import replicate
 from objstore.object.passes.deliver import Deliverer, Delivery
 from objstore.object.passes.unreported import UnreportedRows
 from objstore.object.update import ContainerUpdates
-from objstore.proxy import agreed_read, object_change, quorum, timestamps, voters
+from objstore.proxy import agreed_read, quorum, timestamps, voters
 from objstore.proxy.quorum import WriteQuorum
 from objstore.replication import db_replicator
 from objstore.runtime.votes import Votes
@@ -151,7 +152,7 @@ def _one_answer() -> None:
 
 def _clocks_trusted() -> None:
     """A write has the time of its proxy's clock, whatever is there."""
-    timestamps.later = object_change.later = lambda *_: None  # type: ignore[assignment,attr-defined]
+    timestamps._met = lambda reply: ZERO
 
 
 def _handoffs_vote() -> None:

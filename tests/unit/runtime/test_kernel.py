@@ -45,15 +45,18 @@ def test_a_number_that_is_no_pid_holds_nobody(pid):
 
 
 @pytest.mark.parametrize("has_flags", sorted({False, hasattr(os, "RWF_NOWAIT")}))
-@pytest.mark.parametrize(("offset", "count", "read"), [(0, 4, b"0123"), (8, 4, b"89"), (10, 4, b""), (3, 0, b"")])
-def test_what_is_cached_is_read_with_and_without_pythons_help(tmp_path, monkeypatch, has_flags, offset, count, read):
+@pytest.mark.parametrize(("left", "count"), [(10, 4), (2, 4), (0, 4), (7, 0)])
+def test_what_is_cached_is_read_with_and_without_pythons_help(monkeypatch, has_flags, left, count):
+    """Of this very file: temporary ones are on tmpfs, which refuses the flag. left: bytes up to its end."""
     monkeypatch.setattr(kernel, "_HAS_READ_FLAGS", has_flags)
-    (tmp_path / "file").write_bytes(b"0123456789")
     buffer = bytearray(b"-" * (1 + count))
-    with open(tmp_path / "file", "rb") as file:
+    with open(__file__, "rb") as file:
+        content = file.read()
+        offset = len(content) - left
         try:
             got = kernel.read_cached(file.fileno(), memoryview(buffer)[1:], offset)
         except OSError as error:
             assert error.errno == errno.EOPNOTSUPP
-            pytest.skip("this file system cannot tell what is cached")
+            pytest.skip("the checkout's file system refuses RWF_NOWAIT; storage/reader.py then reads without it")
+    read = content[offset : offset + count]
     assert (got, buffer) == (len(read), b"-" + read.ljust(count, b"-"))
