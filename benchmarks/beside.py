@@ -11,7 +11,7 @@ compared instead. It is left with a bucket `beside-…` that can go.
 Daemons look at what was written for a minute after it. So both servers rest after writes (--rest), and no operation
 pays for another one. The row `… and the rest after it` has all that a server has used from the first run on.
 
-Wanted: GET of 4 KiB at most 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; PUT of 64 MiB 1.2; all else no dearer.
+Wanted, at most: GET of 4 KiB 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; PUT of 64 MiB 1.2, GET 1.0; a page 0.05.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ CASES = (
     Case("put-64m", "PUT 64 MiB", 1.2, "PUT", 8, _fresh("large"), size=LARGE_BYTES),
     Case("get-64m", "GET 64 MiB", 1.0, "GET", 32, lambda number, count: ["/large"] * count, size=LARGE_BYTES,
          kept=["/large"]),
-    Case("listing", "page of 1,000 keys", 1.0, "GET", 100, lambda number, count: ["?prefix=known0/"] * count,
+    Case("listing", "page of 1,000 keys", 0.05, "GET", 100, lambda number, count: ["?prefix=known0/"] * count,
          kept=KNOWN),
 )  # fmt: skip
 
@@ -199,7 +199,7 @@ def row(case: Case, found: Sequence[Sequence[tuple[float, float]]], is_local: bo
     figures = [statistics.median(peer)]
     for own in others:
         figures += statistics.median(own), statistics.median(map(operator.truediv, own, peer))
-    return f"| {case.title} | {' | '.join(f'{each:.2f}' for each in figures)} | {case.wanted:.1f} |"
+    return f"| {case.title} | {' | '.join(f'{each:.2f}' for each in figures)} | {case.wanted:g} |"
 
 
 def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace, is_local: bool) -> Iterator[str]:
@@ -209,7 +209,7 @@ def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace, is_lo
     found = [[way.once(case, number, count) for way in ways] for number in range(options.runs)]
     yield row(case, [*zip(*found, strict=True)], is_local)
     if case.method in ("PUT", "DELETE"):
-        time.sleep(options.rest)
+        time.sleep(options.rest)  # A fixed time, which is measured: another server does not say when it is through.
         if is_local:
             peer_ms = (peer.used_s() - before_s[0]) * 1000 / (count * options.runs)
             own_ms = (own.used_s() - before_s[1]) * 1000 / (count * options.runs * (len(ways) - 1))
@@ -249,7 +249,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
             way.make_bucket()
             for case in cases:
                 way.prepare(case, options.runs, case.count_at(options.scale))
-        time.sleep(options.rest)
+        time.sleep(options.rest)  # So that the first operation does not pay for these uploads.
         unit = "CPU-ms" if is_local else "p50 ms"
         print(f"| operation | the other, {unit} | ours by S3 | ratio | Storage API | ratio | wanted |", file=stdout)
         print("|---|" + "---|" * 6, file=stdout)
