@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from objstore.config.sync_realms import LiveRealms
-from objstore.container.account_update import AccountUpdates, is_no_account, is_unacknowledged
+from objstore.container.account_update import AccountUpdates, is_unacknowledged
 from objstore.container.reports import Reports
 from objstore.container.settings import ContainerServerSettings
 from objstore.core import metadata_headers
@@ -55,12 +55,12 @@ class ContainerService:
         nodes: Sequence[Target],
         broker: ContainerBroker,
         info: ContainerInfo,
-    ) -> bool:
-        """False when all account servers say that there is no such account."""
+    ) -> list[int | None]:
+        """What each account server answered."""
         statuses = self.account_updates.send(request, path, nodes, info)
         if any(map(is_unacknowledged, statuses)):
             self.note_change(path, broker)
-        return not is_no_account(statuses)
+        return statuses
 
     def check_metadata(self, metadata: meta.Metadata) -> None:
         """Raises BadRequest when a container may not store this."""

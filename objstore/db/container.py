@@ -248,8 +248,9 @@ class ContainerBroker:
 
         return self.database.write(change)
 
-    def delete(self, timestamp: Timestamp) -> DeleteResult:
-        """Delete an empty container; of one that is not empty, or was put later, nothing is lost: see the result."""
+    def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
+        """Delete an empty container; of one that is not empty, or was put later, nothing is lost: see the result.
+        is_final: one that was put later was made anew by that, and loses its older metadata."""
 
         def change(connection: sqlite3.Connection) -> DeleteResult:
             before = read_info(connection)
@@ -257,6 +258,10 @@ class ContainerBroker:
             if not is_empty(connection):
                 return DeleteResult(before, existed, is_empty=False)
             mark_deleted(connection, before, timestamp)
+            if is_final and before.put_timestamp > timestamp.internal:
+                update_metadata(
+                    connection, before, meta.blanked(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE)
+                )
             return DeleteResult(read_info(connection), existed, is_empty=True)
 
         return self.database.write(change)

@@ -7,6 +7,7 @@ type is the true size of a large object: it belongs to the data. Merging is comm
 rows that follow the one rule every writer keeps: equal timestamps mean equal content.
 
 An account row is what a container last reported. Timestamps only grow; counts are those of the report that came last.
+But what a replica counts that has not heard of the container's deletion does not bring it back.
 See doc/formats/databases.md and doc/formats/names.md.
 """
 
@@ -88,6 +89,8 @@ def merge_objects(rows: Iterable[ObjectRow]) -> dict[tuple[str, int], ObjectRow]
 def merge_container(stored: ContainerRow | None, incoming: ContainerRow) -> ContainerRow:
     """The row to store: always a new one, even when nothing changed."""
     old = stored or ContainerRow(incoming.name, "0", "0", 0, 0, 0, 0)
+    if old.deleted and _newest(incoming.put_timestamp, incoming.delete_timestamp) < (old.delete_timestamp or "0"):
+        incoming = incoming._replace(object_count=None, bytes_used=None)
     put = _newest(old.put_timestamp, incoming.put_timestamp)
     delete = _newest(old.delete_timestamp, incoming.delete_timestamp)
     object_count = old.object_count if incoming.object_count is None else incoming.object_count

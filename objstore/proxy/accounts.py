@@ -13,14 +13,14 @@ from objstore.http.request import Request
 from objstore.http.response import HTML, JSON, Response, page
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.answers import write_answer
+from objstore.proxy.answers import failure, write_answer
+from objstore.proxy.database_dates import date_of
 from objstore.proxy.headers import hide_owner_headers, kept_headers, trace_headers
 from objstore.proxy.info import Infos
 from objstore.proxy.listings import BadQuery, listing
 from objstore.proxy.routing import METHODS
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.targets import same_for_all
-from objstore.proxy.timestamps import dated, timestamp_of
 from objstore.proxy.write import Write
 from objstore.wire import account_info
 
@@ -113,9 +113,11 @@ class Accounts:
             backend = BackendRequest(request.method, place.path, [*dates, *headers])
             return self._services.write(place, same_for_all(backend), use_replication=uses_replication(request.environ))
 
-        clock = self._services.clock
+        date = date_of(self._services, request, place)
+        if date is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         with self._infos.changing(account):
-            _, written = dated(request, clock, timestamp_of(request, clock), write)
+            written = date.written(request, self._services.clock, write)
         self._infos.await_leases(written)
         response = write_answer(written, (account_info.STATUS,))
         if response.status == HTTPStatus.NOT_FOUND:

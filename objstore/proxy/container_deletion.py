@@ -12,13 +12,16 @@ done with it within CLOSED_S. Who has waited for longer opens it: the other one 
 from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
+from objstore.core.timestamp import Timestamp
 from objstore.http.request import Request
 from objstore.http.response import HTML, Response
 from objstore.http.status import HTTPStatus, is_success
 from objstore.proxy.answers import failure, write_answer
 from objstore.proxy.container_write import ContainerWrites
+from objstore.proxy.database_dates import Date
 from objstore.proxy.info import Infos
 from objstore.proxy.targets import Headers
+from objstore.proxy.timestamps import ATTEMPTS
 from objstore.proxy.write import Write
 from objstore.runtime import green
 from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN
@@ -41,27 +44,35 @@ class ContainerDeletions:
         self._writes = writes
 
     def delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
-        before = self._infos.container_with_rows(request.environ, account, container)
-        refused = _refusal(before) or self._close(request, account, container)
+        refused = _refusal(self._infos.container_with_rows(request.environ, account, container))
         if refused is not None:
             return refused
+        closed = self._close(request, account, container)
+        if isinstance(closed, Response):
+            self._open(request, account, container)
+            return closed
+        before, date = closed
         is_begun = is_done = False
         for pause_s in _PAUSES_S:
-            write = self._writes.send(request, "DELETE", account, container, headers)
+            write = self._writes.send(request, "DELETE", account, container, headers, date)
             is_done = is_done or is_success(write.status)
             is_begun = is_begun or any(is_success(reply.status) for reply in write.replies)
             if not is_begun:
                 self._open(request, account, container)
-                return write_answer(write)
+                return self._listed(request, account, container, date, write, write_answer(write))
             after = self._infos.container_with_rows(request.environ, account, container)
             if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
                 break  # Those who were asked have refused, and have not heard from the one who did it.
             if not (after.exists and after.was_deleted):
                 # Once it was done, a second time finds nothing.
-                return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
+                answer = _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
+                return self._listed(request, account, container, date, write, answer)
             green.sleep(pause_s)
-        # Nobody takes back what is there: then it stays, and so does the container.
-        self._writes.send(request, "PUT", account, container, [*settings(before), OPEN])
+        # Nobody takes back what is there: then it stays, and so does the container. What was changed since, stands.
+        undoing = date._replace(stamp=Timestamp(date.stamp.ticks + 1)) if date.is_final else None
+        write = self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
+        if date.is_final:
+            self._writes.is_listed(request, account, container, write)
         return failure(HTTPStatus.CONFLICT)
 
     def settled(self, request: Request, account: str, container: str) -> ContainerInfo:
@@ -93,25 +104,39 @@ class ContainerDeletions:
             return HTTPStatus.NOT_FOUND if info.was_deleted else None
         return HTTPStatus.NOT_FOUND if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE
 
-    def _close(self, request: Request, account: str, container: str) -> Response | None:
-        """None when it can be deleted; else why not, and it is open again."""
-        give_up_s = green.monotonic() + CLOSED_S
-        write = self._note(request, account, container, CLOSED)
-        refused = None if is_success(write.status) else write_answer(write)
-        refused = refused or _refusal(self._infos.container_with_rows(request.environ, account, container))
-        if refused is None and green.monotonic() > give_up_s:
-            refused = failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        if refused is not None:
-            self._open(request, account, container)
-        return refused
+    def _close(self, request: Request, account: str, container: str) -> tuple[ContainerInfo, Date] | Response:
+        """How it is, and the date of its deletion; or why it cannot be deleted."""
+        for _ in range(ATTEMPTS):
+            give_up_s = green.monotonic() + CLOSED_S
+            write = self._note(request, account, container, CLOSED)
+            if not is_success(write.status):
+                return write_answer(write)
+            # Dated before it is looked at: what the look misses is later, and is not deleted with it.
+            date = self._writes.date(request, account, container)
+            info = self._infos.container_with_rows(request.environ, account, container)
+            if (refused := _refusal(info)) is not None:
+                return refused
+            if date is None or green.monotonic() > give_up_s:
+                break
+            if info.is_closed:  # Else another one who deleted it has opened it, or it was made anew since.
+                return info, date
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _listed(
+        self, request: Request, account: str, container: str, date: Date, write: Write, answer: Response
+    ) -> Response:
+        """The answer; but 503 for one that says the container is gone, where listings of its account may not."""
+        is_gone = answer.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_FOUND)
+        if is_gone and date.is_final and not self._writes.is_listed(request, account, container, write):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return answer
 
     def _open(self, request: Request, account: str, container: str) -> None:
         """Where that does not reach enough servers, the next who waits does it again."""
         self._note(request, account, container, OPEN)
 
     def _note(self, request: Request, account: str, container: str, header: tuple[str, str]) -> Write:
-        headers = [OF_METADATA, header]
-        return self._writes.send(request, "POST", account, container, headers, tells_account=False, is_dictated=False)
+        return self._writes.send(request, "POST", account, container, [OF_METADATA, header])
 
 
 def _refusal(info: ContainerInfo) -> Response | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from objstore.core import acl
 from objstore.core.bucket_access import ACL, OLD_ACL
 from objstore.core.constraints import check_metadata, check_name
@@ -18,11 +20,13 @@ from objstore.proxy.accounts import Accounts
 from objstore.proxy.answers import failure, write_answer
 from objstore.proxy.container_deletion import ContainerDeletions
 from objstore.proxy.container_write import ContainerWrites
+from objstore.proxy.database_dates import Date
 from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info import Infos
 from objstore.proxy.listings import listing
 from objstore.proxy.services import Services
 from objstore.proxy.targets import Headers
+from objstore.proxy.timestamps import timestamp_of
 from objstore.wire import account_info, container_change
 from objstore.wire.container_info import is_sharded, was_deleted
 from objstore.wire.request import POLICY_INDEX
@@ -100,13 +104,25 @@ class Containers:
             return refused
         default = self._services.cluster.policies.default
         headers.append(container_change.policy(None if policy is None else policy.index, default.index))
-        response = self._write(request, account, container, headers)
-        if response.status == HTTPStatus.NOT_FOUND and self._services.settings.account_autocreate:
-            # The account exists, but not on most of its primaries: rings have just changed, and replication has not
-            # brought it yet. Made there empty, it is merged with what comes.
-            if self._accounts.create(environ, account):
-                response = self._write(request, account, container, headers)
-        return response
+        return self._put(request, account, container, headers)
+
+    def _put(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        date = self._writes.date(request, account, container)
+        if date is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        write = self._writes.send(request, "PUT", account, container, headers, date)
+        if date.is_final and is_success(write.status):
+            is_listed = partial(self._writes.is_listed, request, account, container, write)
+            if not (is_listed() or (self._make_account_anew(request, account) and is_listed())):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        elif write.status == HTTPStatus.NOT_FOUND and self._make_account_anew(request, account):
+            write = self._writes.send(request, "PUT", account, container, headers, date)
+        return write_answer(write)
+
+    def _make_account_anew(self, request: Request, account: str) -> bool:
+        """It exists, but not on most of its primaries: rings have just changed, and replication has not brought it yet.
+        Made there empty, it is merged with what comes."""
+        return self._services.settings.account_autocreate and self._accounts.create(request.environ, account)
 
     def post(self, request: Request, path: ClientPath) -> Response:
         account, container = _names(path)
@@ -120,16 +136,19 @@ class Containers:
             return missing
         if self._services.settings.is_strong:
             return self._post_strong(request, account, container, headers)
-        return self._write(request, account, container, headers, tells_account=False)
+        return self._write(request, account, container, headers)
 
     def _post_strong(self, request: Request, account: str, container: str, headers: Headers) -> Response:
         """What a server has taken that has missed the DELETE would show when the container is made again: so 404 is the
         answer only where nobody has."""
         if self._infos.container(request.environ, account, container).status == HTTPStatus.NOT_FOUND:
             return failure(HTTPStatus.NOT_FOUND)
+        date = self._writes.date(request, account, container)
+        if date is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         # Without it such a server would take the POST for a later PUT.
         headers = [*headers, container_change.OF_METADATA]
-        write = self._writes.send(request, "POST", account, container, headers, tells_account=False)
+        write = self._writes.send(request, "POST", account, container, headers, date)
         is_open = write.status == HTTPStatus.NOT_FOUND and (write.stored or write.replicas.unanswered)
         return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_open else write_answer(write)
 
@@ -143,11 +162,10 @@ class Containers:
             return self._write(request, account, container, headers)
         return self._deletions.delete(request, account, container, headers)
 
-    def _write(
-        self, request: Request, account: str, container: str, headers: Headers, *, tells_account: bool = True
-    ) -> Response:
-        write = self._writes.send(request, request.method, account, container, headers, tells_account=tells_account)
-        return write_answer(write)
+    def _write(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        """Where consistency is not strong, or the date is dictated."""
+        date = Date(timestamp_of(request, self._services.clock))
+        return write_answer(self._writes.send(request, request.method, account, container, headers, date))
 
     def _headers_refusal(self, request: Request) -> Response | None:
         """The stored form of the ACLs goes on; a list that cannot be is refused, and so is a metadata name beyond

@@ -35,6 +35,7 @@ from objstore.proxy.timestamps import after
 from objstore.proxy.write import Write
 from objstore.runtime import green
 from objstore.wire import account_info, container_info
+from objstore.wire.account_update import AccountUpdate
 from objstore.wire.lease import LEASE_S, seconds_leased
 from objstore.wire.request import RESERVED_TOO, of_policy
 
@@ -97,6 +98,12 @@ class Infos:
         """As it is now, settled or not."""
         place = self._services.container_place(account, container)
         return container_info.decode(*self._head(environ, place, ""))
+
+    def container_row(self, environ: Environ, account: str, container: str) -> AccountUpdate | None:
+        """What its account is to know of it now; None where nobody can say."""
+        place = self._services.container_place(account, container)
+        _, headers = self._head(environ, place, "", with_rows=True)
+        return None if container_info.known_policy(headers) is None else container_info.row(headers)
 
     def is_surely_there(self, account: str, container: str) -> bool:
         """Whether everybody may go by that for now; where consistency is not strong nobody asks for more."""

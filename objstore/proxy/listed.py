@@ -34,13 +34,18 @@ def is_in_doubt(
     replies = list(replies)
     if not any(LISTED in reply.headers for reply in replies):
         return False  # As a rule: the servers to tell were dealt out so that a majority hears of it (targets.py).
+    return not is_majority(services, rows, takers(CONTAINER, requests, replies))
+
+
+def takers(kind: str, requests: Sequence[BackendRequest], replies: Iterable[WriteReply]) -> set[Target]:
+    """Who has taken the row of a write. kind: as of wire/update_targets.py."""
     taken: set[Target] = set()
     for reply in replies:
         request = requests[reply.slot] if reply.slot < len(requests) else None
         if request is not None and is_done(request.method, reply.status):
-            named = decode(CONTAINER, {name.lower(): value for name, value in request.headers}.get)
+            named = decode(kind, {name.lower(): value for name, value in request.headers}.get)
             taken.update(taken_of(named, reply.headers))
-    return not _is_majority(services, rows, taken)
+    return taken
 
 
 def is_brought(
@@ -72,14 +77,14 @@ def is_brought(
                 exchange.fail(PeerTimedOut(f"no answer to {method}"))
             taken = _taken(services, exchange, targets)
             if taken is not None:
-                if _is_majority(services, rows, taken):
+                if is_majority(services, rows, taken):
                     return True
                 break  # Another server would reach no more of them.
     return False
 
 
-def _is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
-    """Whether these are all servers of the container, or enough of those that count."""
+def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
+    """Whether these are all servers of the database, or enough of those that count."""
     places = {(target.address, target.device) for target in taken}
     votes = sum(
         (node.address, node.name) in places or (node.replication_address, node.name) in places

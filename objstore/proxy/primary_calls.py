@@ -2,11 +2,12 @@
 
 Primaries are asked in the order of a read, each once, until the caller has heard enough; then it may ask one of them
 something else. Who is silent for `concurrency_s` gets company, and has all of `answer_s` where there is nobody else to
-ask. What answers mean is the caller's (agreed_read.py, level_read.py).
+ask. What answers mean is the caller's (agreed_read.py, level_read.py, database_dates.py).
 """
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -89,12 +90,12 @@ class PrimaryCalls:
         self._means.faults.failed(node, exchange.failure)
         return False
 
-    def wait(self) -> list[Exchange]:
+    def wait(self, until_s: float = math.inf) -> list[Exchange]:
         """Exchanges that have settled, no longer active: answers, refusals and failures. Who is silent gets company;
-        [] when somebody was given up for it, or nobody is active."""
+        [] when somebody was given up for it, nobody is active, or the time is over."""
         if not self.active:
             return []
-        settled = wait_for_some(self.active, self._deadline_s())
+        settled = wait_for_some(self.active, min(until_s, self._deadline_s()))
         for exchange in settled:
             self.active.remove(exchange)
             if exchange.head is not None and self._means.timings is not None:

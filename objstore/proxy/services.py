@@ -119,7 +119,7 @@ class Services:
         self._timed_means = replace(self._means, timings=self.timings)
         self._order = self._ordered(settings)
         self._container_places: dict[tuple[str, str], Place] = {}
-        self._named: dict[int, Set[int]] = {}
+        self._named: dict[tuple[bool, int], Set[int]] = {}
         """Partitions of containers whose servers go by another ring: who is a primary by that."""
         # By identity: all settings live as long as this does.
         self._read_times = {id(own): _read_times(own) for own in (settings, *policy_settings.values())}
@@ -253,18 +253,19 @@ class Services:
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
     def row_voters(self, place: Place) -> Sequence[Node]:
-        """The primaries of a container whose rows count: those that its servers named when they were asked last, which
+        """The primaries of a database whose rows count: those that its servers named when they were asked last, which
         is before each lease."""
-        named = self._named.get(place.partition)
+        named = self._named.get(self._partition_key(place))
         return [node for node in place.primaries if named is None or node.id in named]
 
     def _note_voters(self, place: Place, named: Set[int] | None) -> None:
-        if place.ring is not self.rings.container.current:
-            return
         if named is None or all(node.id in named for node in place.primaries):
-            self._named.pop(place.partition, None)
+            self._named.pop(self._partition_key(place), None)
         else:
-            self._named[place.partition] = named
+            self._named[self._partition_key(place)] = named
+
+    def _partition_key(self, place: Place) -> tuple[bool, int]:
+        return place.ring is self.rings.account.current, place.partition
 
     def primary_calls(self, place: Place, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
         is_timed = place.settings.sorting_method == "timing"

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from objstore.core.errors import BadRequest, DomainError, NotFound
 from objstore.core.names import BackendPath
+from objstore.core.timestamp import ZERO
 from objstore.db import metadata as meta
 from objstore.db import on_disk, outbound
 from objstore.db.database import Database
@@ -30,7 +31,7 @@ from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.wire import catch_up
 from objstore.wire.container_change import CLOSED, is_closed
-from objstore.wire.times import DIGEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
+from objstore.wire.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
 
 PATIENCE_S = 5.0
 """For one answer of another server: a client waits."""
@@ -63,9 +64,11 @@ class DatabaseLevels:
         try:
             state = self._state(database)
         except NotFound:
-            return Response(HTTPStatus.NOT_FOUND, {DIGEST: str(NO_DATABASE)})
-        headers = {DIGEST: digest_of(state)}
-        if is_closed(dict(meta.live(meta.parse(state.metadata)))):
+            return Response(HTTPStatus.NOT_FOUND, {DIGEST: str(NO_DATABASE), LATEST: ZERO.internal})
+        metadata = meta.parse(state.metadata)
+        latest = max(state.put_timestamp, state.delete_timestamp, *(stamp for _, stamp in metadata.values()))
+        headers = {DIGEST: digest_of(state), LATEST: latest}
+        if is_closed(dict(meta.live(metadata))):
             headers |= dict([CLOSED])
         return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
 

@@ -13,6 +13,10 @@
     > X-Container-Sysmeta-Closed: yes              POST: somebody is about to delete it (proxy/container_deletion.py);
                                                      empty: not any more
 
+    > X-Backend-Objstore-Final: yes                its date is after all that was acknowledged, and stays
+    < PUT: 202 where it was deleted later, DELETE: 204 where it was put later. Those came at the same time, and after it
+    < PUT, DELETE: X-Objstore-Listed (update_targets.py), and no 404 for want of an account
+
 A row or a shard range makes the container that it is for in an account of the system's own, and with
 
     > X-Backend-Auto-Create: true
@@ -30,6 +34,8 @@ POLICY_DEFAULT = "x-backend-storage-policy-default"
 _KEEPS_TIMESTAMP = "x-backend-no-timestamp-update"
 OF_METADATA = (title(_KEEPS_TIMESTAMP), "true")
 """The header of a POST that makes no container which was deleted meanwhile."""
+_FINAL = "x-backend-objstore-final"
+FINAL = (title(_FINAL), "yes")
 CLOSED, OPEN = ("X-Container-Sysmeta-Closed", "yes"), ("X-Container-Sysmeta-Closed", "")
 
 
@@ -45,6 +51,10 @@ def policy(wanted: int | None, default: int) -> tuple[str, str]:
 
 def keeps_timestamp(header: Header) -> bool:
     return is_true(header(_KEEPS_TIMESTAMP))
+
+
+def is_final(header: Header) -> bool:
+    return is_true(header(_FINAL))
 
 
 def may_create(header: Header) -> bool:

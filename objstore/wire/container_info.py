@@ -24,12 +24,14 @@ from typing import NamedTuple
 from objstore.core.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import ZERO, Timestamp
+from objstore.wire.account_update import AccountUpdate
 from objstore.wire.container_update import UNSHARDED
 from objstore.wire.header_values import count, under
 from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.times import timestamp_in
 
 SHARDING_STATE = "x-backend-sharding-state"
+_PUT = "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
 RECORD_TYPE = "x-backend-record-type"
 RECORD_POLICY = "x-backend-record-storage-policy-index"
@@ -47,7 +49,7 @@ class History(NamedTuple):
     def headers(self) -> dict[str, str]:
         return {
             "x-backend-timestamp": self.created_at,
-            "x-backend-put-timestamp": self.put_timestamp,
+            _PUT: self.put_timestamp,
             DELETED: self.delete_timestamp,
             "x-backend-status-changed-at": self.status_changed_at,
             POLICY_INDEX: str(self.policy_index),
@@ -81,11 +83,19 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
 
 def was_deleted(headers: Mapping[str, str]) -> bool:
     """Whether it was deleted after it was last put."""
-    return headers.get(DELETED, "") > headers.get("x-backend-put-timestamp", "")
+    return headers.get(DELETED, "") > headers.get(_PUT, "")
 
 
 def deleted_at(headers: Mapping[str, str]) -> Timestamp:
     return timestamp_in(headers, DELETED)
+
+
+def row(headers: Mapping[str, str]) -> AccountUpdate:
+    """What its account is to know of it."""
+    info = decode(0, headers)
+    put, deleted = timestamp_in(headers, _PUT), deleted_at(headers)
+    never_or_when = deleted.internal if deleted.is_set() else "0"
+    return AccountUpdate(put.internal, never_or_when, info.object_count, info.bytes_used, info.policy_index)
 
 
 def settings(info: ContainerInfo) -> list[tuple[str, str]]:

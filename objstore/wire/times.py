@@ -29,8 +29,9 @@ An account or container server says what its database holds:
     X-Backend-Objstore-Holder: 17                         a lease, as with HEAD (lease.py)
 
     200  X-Objstore-Digest: <what it is>-<what it lists>  404 where it is deleted, or was never there
+         X-Objstore-Latest                                the last date of a PUT, a DELETE or an item of metadata
 
-A GET or HEAD that asks with X-Backend-Objstore-Digest: yes is answered with the same header.
+A GET or HEAD that asks with X-Backend-Objstore-Digest: yes is answered with the digest, too.
 
 SPREAD has a server bring its copy to others of the ring, as replication does, and at once:
 
@@ -61,6 +62,7 @@ TIMES, SPREAD = "TIMES", "SPREAD"
 PROTOCOL = "objstore-times/2"
 TO = "x-objstore-to"
 DIGEST = "x-objstore-digest"
+LATEST = "x-objstore-latest"
 WANTS_DIGEST = "x-backend-objstore-digest"
 VOTE = "x-objstore-vote"
 CONSISTENCY = "x-objstore-consistency"

@@ -19,7 +19,8 @@ them (proxy/targets.py).
 
     X-Objstore-Listed: 0,2   in the answer: which of the container's replicas have taken the row, by their position in
                              X-Container-Host; "-" for none. Without it all have. A write that comes again, with the
-                             timestamp that is stored, has its row sent again, and this header in any case
+                             timestamp that is stored, has its row sent again, and this header in any case. A container
+                             server says the same of the account's replicas (container_change.py)
     X-Backend-Objstore-Again: yes    the write is sent for its row alone: where it was replaced, that of what is there
 """
 

@@ -15,7 +15,7 @@ from itertools import count
 from typing import Protocol
 
 from tests.sim.register import State
-from tests.sim.told import Condition, Operation, Verb
+from tests.sim.told import ACCOUNT, Condition, Operation, Verb
 
 STAYS, CHURNED = "c", "k"
 """Containers: one that is there all the time, and one that clients make and delete."""
@@ -32,7 +32,7 @@ _CREATES = Condition(is_none=True)
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """path: as in Operation. proxy: its number. is_listing: of a container, with its objects."""
+    """path: as in Operation. proxy: its number. is_listing: with what is in it."""
 
     verb: Verb
     path: str
@@ -90,7 +90,7 @@ def _read(chance: random.Random, path: str, proxy: int) -> Request:
         (
             Request(Verb.GET, path, proxy, is_listing=path == container),
             Request(Verb.HEAD, path, proxy),
-            Request(Verb.GET, container, proxy, is_listing=True),
+            Request(Verb.GET, ACCOUNT if path == container else container, proxy, is_listing=True),
         ),
         (5, 2, 3),
     )[0]
@@ -225,6 +225,8 @@ def _heard(request: Request, answer: Answer) -> dict[str, object]:
         return {"content": etag}
     if request.verb not in (Verb.GET, Verb.HEAD):
         return {}
+    if request.path == ACCOUNT:
+        return {"listed": {row["name"]: "" for row in json.loads(answer.body or b"[]")}}
     if "/" in request.path:
         content = etag if request.verb is Verb.HEAD else hashlib.md5(answer.body).hexdigest()
         return {"found": State(content, answer.headers.get("x-object-meta-tag", ""))}

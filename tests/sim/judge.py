@@ -37,8 +37,8 @@ class Kind(Enum):
     NO_CONTAINER = "a container that is not found"
     CONTAINER_BACK = "a container that came back after its DELETE"
     OLD_CONTAINER = "metadata of a container older than an acknowledged write"
-    UNLISTED = "a listing without an acknowledged object"
-    STILL_LISTED = "a listing with a deleted object"
+    UNLISTED = "a listing without what was acknowledged"
+    STILL_LISTED = "a listing with what was deleted"
     LISTED_OLD = "a listing with an object as it was before"
     INTO_NOTHING = "an object put into a deleted container"
     DELETED_FULL = "a container deleted with an object in it"
@@ -65,7 +65,7 @@ def violations(operations: Iterable[Operation]) -> list[Violation]:
     found = [each for path in sorted(names) for each in _of_name(path, names[path])]
     for each in operations:
         if each.listed is not None or (each.is_of_container and each.verb is Verb.DELETE and each.is_known):
-            found += _of_entries(each, {path: told for path, told in names.items() if path.startswith(f"{each.path}/")})
+            found += _of_entries(each, {path: told for path, told in names.items() if _is_in(path, each.path)})
     return sorted(found, key=lambda violation: violation.wrong.answered)
 
 
@@ -142,13 +142,17 @@ def _in_order(told: Iterable[Access]) -> list[Operation]:
 # Entries of containers
 
 
+def _is_in(path: str, parent: str) -> bool:
+    return path != parent and path.rpartition("/")[0] == parent
+
+
 def _of_entries(asked: Operation, names: Mapping[str, list[Access]]) -> Iterator[Violation]:
     """asked: a listing, or the DELETE of a container, which is about its entries too."""
     lasts = {path: _Last.before(asked, told) for path, told in names.items()}
     if asked.listed is not None:
-        for path in sorted(lasts.keys() | {f"{asked.path}/{name}" for name in asked.listed}):
+        for path in sorted(lasts.keys() | {f"{asked.path}/{name}".lstrip("/") for name in asked.listed}):
             last = lasts.get(path, _Last(frozenset({None}), ()))
-            entry = asked.listed.get(path.partition("/")[2])
+            entry = asked.listed.get(path.rpartition("/")[2])
             if entry not in last.contents and not (entry and UNKNOWN in last.contents):
                 yield Violation(_kind_of_entry(entry, last), path, asked, [*last.sure, asked])
     elif asked.status == 409:

@@ -21,7 +21,8 @@ from objstore.object.passes import replicate
 from objstore.object.passes.deliver import Deliverer, Delivery
 from objstore.object.passes.unreported import UnreportedRows
 from objstore.object.update import ContainerUpdates
-from objstore.proxy import agreed_read, quorum, timestamps, voters
+from objstore.proxy import agreed_read, database_dates, quorum, timestamps, voters
+from objstore.proxy.container_write import ContainerWrites
 from objstore.proxy.quorum import WriteQuorum
 from objstore.replication import db_replicator
 from objstore.runtime.votes import Votes
@@ -155,6 +156,16 @@ def _clocks_trusted() -> None:
     timestamps._met = lambda reply: ZERO
 
 
+def _containers_trust_clocks() -> None:
+    """A change of a container is dated by the clock, and for good."""
+    database_dates.after = lambda latest, now: now
+
+
+def _accounts_hear_later() -> None:
+    """A container is made or deleted whether or not its account has heard of it."""
+    ContainerWrites.is_listed = lambda *_: True  # type: ignore[method-assign]
+
+
 def _handoffs_vote() -> None:
     """A write counts as acknowledged by who stands in for a primary."""
     vote = WriteQuorum.vote
@@ -190,6 +201,8 @@ def _old_rings_trusted() -> None:
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
+    "containers trust clocks": _containers_trust_clocks,
+    "accounts hear later": _accounts_hear_later,
     "handoffs vote": _handoffs_vote,
     "digests ignored": _digests_ignored,
     "promises forgotten": _promises_forgotten,

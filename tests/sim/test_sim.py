@@ -48,6 +48,8 @@ READS = dict.fromkeys(("none", "busy", "killed,clocks", "frozen", "in-turns", "l
 PROMISE_CAUGHT_BY = {
     "one answer": "killed,clocks",
     "clocks trusted": "clocks",
+    "containers trust clocks": "clocks",
+    "accounts hear later": "busy",
     "handoffs vote": "busy",
     "digests ignored": "killed",
     "promises forgotten": "none",

@@ -23,6 +23,8 @@ from tests.sim.register import ABSENT, ANYTHING, NEVER, PRESENT, UNKNOWN, Access
 
 CLOCKS_APART_S = 10.0
 """Of proxies, at most."""
+ACCOUNT = ""
+"""The path of what has the containers."""
 
 
 class Verb(Enum):
@@ -57,11 +59,11 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """path: container, or container/object; of a COPY the target, with its source in the same container.
+    """path: ACCOUNT, container, or container/object; of a COPY the target, with its source in the same container.
 
     via: the proxy that was asked. sent, answered: seconds; no two moments of a history are the same. status: 0 without
     an answer. content, tag: what is written; content is an ETag, and of a COPY what the answer says was copied, if it
-    does. found: what a GET or HEAD was told. listed: of a container, names and their ETags.
+    does. found: what a GET or HEAD was told. listed: names, and of objects their ETags.
     """
 
     number: int
@@ -100,7 +102,7 @@ class Operation:
     def __str__(self) -> str:
         answered = f"{self.answered:.3f}" if self.answered < NEVER else "…"
         parts = (
-            f"#{self.number} {self.sent:.3f}–{answered} {self.via} {self.verb.value} {self.path}",
+            f"#{self.number} {self.sent:.3f}–{answered} {self.via} {self.verb.value} {self.path or 'the account'}",
             self.source and f"from {self.source}",
             self.condition and str(self.condition),
             self.tag and f"writes {_short(State(self.content, self.tag))}",

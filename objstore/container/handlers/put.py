@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from objstore.container.account_update import account_nodes
+from collections.abc import Sequence
+
+from objstore.container.account_update import account_nodes, is_no_account
 from objstore.container.service import ContainerService
 from objstore.core.errors import NotFound
 from objstore.core.names import BackendPath
@@ -13,9 +15,10 @@ from objstore.db.container import ContainerBroker, PutResult
 from objstore.dbserver.node import later_headers
 from objstore.http.request import Request
 from objstore.http.response import Response, plain
-from objstore.http.status import HTTPStatus
-from objstore.wire.container_change import CLOSED, POLICY_DEFAULT, keeps_timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.wire.container_change import CLOSED, POLICY_DEFAULT, is_final, keeps_timestamp
 from objstore.wire.request import POLICY_INDEX
+from objstore.wire.update_targets import listed
 
 NO_CONTAINER = "No such container"
 
@@ -32,12 +35,11 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
     headers = {POLICY_INDEX: str(result.info.storage_policy_index), **later}
     if result.is_mismatch:
         return plain(HTTPStatus.CONFLICT, "The container has another storage policy", headers)
-    if result.is_stale:
+    if result.is_stale and not is_final(request.header):
         return plain(HTTPStatus.CONFLICT, "Deleted at a later time than this", headers)
     broker.settle_sync_link()
-    if not service.report_to_account(request, path, nodes, broker, result.info):
-        return plain(HTTPStatus.NOT_FOUND, "No such account")
-    return plain(HTTPStatus.CREATED if result.is_created else HTTPStatus.ACCEPTED, headers=headers)
+    done = plain(HTTPStatus.CREATED if result.is_created else HTTPStatus.ACCEPTED, headers=headers)
+    return _reported(request, done, service.report_to_account(request, path, nodes, broker, result.info))
 
 
 def post(service: ContainerService, request: Request) -> Response:
@@ -64,17 +66,25 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     nodes = account_nodes(request)
     broker = service.broker(path)
     try:
-        result = broker.delete(timestamp)
+        result = broker.delete(timestamp, is_final=is_final(request.header))
     except NotFound:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     if not result.is_empty:
         return plain(HTTPStatus.CONFLICT, "The container is not empty")
-    if not result.is_deleted:
+    if not (result.is_deleted or is_final(request.header)):
         return plain(HTTPStatus.CONFLICT, "Put at a later time than this", later_headers(timestamp, result.info))
     broker.settle_sync_link()
-    if not service.report_to_account(request, path, nodes, broker, result.info):
+    done = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
+    return _reported(request, done, service.report_to_account(request, path, nodes, broker, result.info))
+
+
+def _reported(request: Request, done: Response, statuses: Sequence[int | None]) -> Response:
+    """The answer to what is done. statuses: of the account's servers."""
+    if is_final(request.header):
+        done.headers |= listed(status is not None and is_success(status) for status in statuses)
+    elif is_no_account(statuses):
         return plain(HTTPStatus.NOT_FOUND, "No such account")
-    return plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
+    return done
 
 
 def _put(

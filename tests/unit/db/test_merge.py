@@ -102,5 +102,15 @@ def test_account_row_is_deleted_only_when_empty(count, deleted):
     assert merge_container(None, ContainerRow("c", T(1), T(2), count, 0, 0, 0)).deleted == deleted
 
 
+@pytest.mark.parametrize(
+    ("put", "delete", "is_listed"),
+    [(T(1), "0", False), (T(1), T(2), False), (T(1), T(5), True), (T(6), "0", True)],
+    ids=["missed the deletion", "knows an earlier one", "has an object all the same", "put again"],
+)
+def test_counts_of_a_replica_that_is_behind_do_not_bring_a_deleted_container_back(put, delete, is_listed):
+    merged = merge_container(ContainerRow("c", T(1), T(5), 0, 0, 1, 0), ContainerRow("c", put, delete, 3, 30, 0, 0))
+    assert (merged.deleted, merged.object_count, merged.bytes_used) == ((0, 3, 30) if is_listed else (1, 0, 0))
+
+
 def test_never_deleted_sorts_below_every_timestamp():
     assert merge_container(None, ContainerRow("c", T(1), "0", 0, 0, 0, 0)).deleted == 0

@@ -180,3 +180,16 @@ def test_a_delete_that_one_server_alone_has_done_is_refused_and_undone(strong_no
     strong_nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", other)
     found = strong_nodes.proxy().get(CONTAINER)
     assert (found.status, found.headers[COLOUR]) == (200, "blue")
+
+
+def test_a_container_that_was_made_anew_since_it_was_closed_is_closed_again(machines, at_look):
+    """Else who goes by the new one would have an object acknowledged into what is deleted."""
+    first, second = machines
+    is_closed = []
+
+    def made_anew():
+        assert [second.delete(CONTAINER).status, second.put(CONTAINER).status] == [204, 201]
+        at_look(6, lambda: is_closed.append(second.app.infos.container_now({}, "AUTH_a", "c").is_closed))
+
+    at_look(2, made_anew)
+    assert (first.delete(CONTAINER).status, is_closed) == (204, [True])

@@ -1,0 +1,88 @@
+"""When a change of an account or a container happened.
+
+Where consistency is strong the primaries are asked first what the latest thing is that their databases hold. The change
+is dated after that, and so after everything that was acknowledged. What is later still came at the same time, and may
+stand after it: the change is never dated again, and nobody finds it twice. Objects save themselves this round, and pay
+for it with the rules of object_change.py; accounts and containers change seldom.
+
+Elsewhere, and where a server does not say, the clock dates it, again as long as it meets something later.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import NamedTuple
+
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.request import Request
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.primary_calls import PrimaryCalls
+from objstore.proxy.quorum import majority
+from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.timestamps import after, dated
+from objstore.proxy.voters import Voters
+from objstore.proxy.write import Write
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.wire.times import LATEST, TIMES, timestamp_in
+
+
+class Date(NamedTuple):
+    """is_final: after all that was acknowledged. A change with such a date may be sent as often as need be."""
+
+    stamp: Timestamp
+    is_final: bool = False
+
+    def written(self, request: Request, clock: Clock, write: Callable[[Timestamp], Write]) -> Write:
+        return write(self.stamp) if self.is_final else dated(request, clock, self.stamp, write)[1]
+
+
+def date_of(services: Services, request: Request, place: Place) -> Date | None:
+    """Of a client's change; None where no majority answers, and it could not be acknowledged. Raises BadRequest."""
+    if request.header("x-timestamp") is not None:
+        return Date(request.timestamp())  # An internal client dictates it.
+    if not services.settings.is_strong:
+        return Date(services.clock.now())
+    question = BackendRequest(TIMES, place.path, trace_headers(request.environ))
+    calls = services.primary_calls(place, question, uses_replication(request.environ))
+    try:
+        answers = _ask_all(calls, place.settings.post_quorum_timeout)
+    finally:
+        calls.close()
+    if answers is None:
+        return None
+    latest = max(answers.latest, default=ZERO)
+    return Date(after(latest, services.clock.now()), is_final=not answers.has_unknown)
+
+
+class _Answers(NamedTuple):
+    """latest: of each who said. has_unknown: somebody answered and did not."""
+
+    latest: list[Timestamp]
+    has_unknown: bool
+
+
+def _ask_all(calls: PrimaryCalls, post_quorum_s: float) -> _Answers | None:
+    """Of a majority with votes, or of all. The rest get a moment: what failed, and lies with them alone, should not
+    come to show over this change."""
+    while calls.ask_next(calls.how_new):
+        pass
+    latest, unknown, voters, until_s = [], 0, Voters(), math.inf
+    while calls.active and green.monotonic() < until_s:
+        for exchange in calls.wait(until_s):
+            if calls.is_unknown(exchange):
+                unknown += 1
+            elif calls.is_answered(exchange):
+                assert exchange.head is not None
+                if LATEST in exchange.head.headers:
+                    latest.append(timestamp_in(exchange.head.headers, LATEST))
+                    voters.record(exchange.node, exchange.head.headers)
+                else:
+                    unknown += 1
+                calls.let_go(exchange)
+        is_enough = len(voters.indexes) + unknown >= majority(len(calls.nodes))
+        until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
+    is_heard = until_s < math.inf or len(latest) + unknown == len(calls.nodes)
+    return _Answers(latest, bool(unknown)) if is_heard else None
