@@ -2,6 +2,7 @@
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
                                 [--pids 123,456] [--no-daemons] [--only get-4k,head] [--scale 0.3] [--runs 3]
+                                [--profile]
 
 Both are sent the same requests, signed by version 4; ours is a new cluster with all its daemons (or without: on a slow
 machine they do more beside each request), and is asked the same by the Storage API, too. Of the other one count the
@@ -10,6 +11,9 @@ compared instead. It is left with a bucket `beside-…` that can go.
 
 Daemons look at what was written for a minute after it. So both servers rest after writes (--rest), and no operation
 pays for another one. The row `… and the rest after it` has all that a server has used from the first run on.
+
+With --profile each operation is then sent to ours by S3 twice more, for a table of where its time goes: once to count
+by processes and kernel, once under py-spy, which has to be in PATH.
 
 Wanted, at most: GET of 4 KiB 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; PUT of 64 MiB 1.2, GET 1.0; a page 0.05.
 """
@@ -23,7 +27,8 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
@@ -31,6 +36,7 @@ from urllib.parse import urlsplit
 
 from benchmarks.cpu import cpu_s
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
+from benchmarks.shares import KERNEL, Profile, shown, used_s
 from tests.s3.signing import UNSIGNED, Signer
 from tests.support.cluster import Cluster, like_a_newcomers
 from tests.support.s3 import signed_headers
@@ -44,6 +50,9 @@ _SETTLE_S = 0.5
 """After a load: what the servers do behind their answers counts."""
 REST_S = 70.0
 """Two passes of the replicators."""
+PROFILED_RUNS = 5
+"""A run for the profile is as long as so many others."""
+WRITES = ("PUT", "DELETE")
 _LISTENS = "0A"
 
 
@@ -115,9 +124,9 @@ class Api:
         """CPU time of the server so far."""
         return sum(map(cpu_s, self._pids()))
 
-    def prepare(self, case: Case, runs: int, count: int) -> None:
-        """Upload what so many runs of it need."""
-        needed = [name for number in range(runs) for name in case.before(number, count)]
+    def prepare(self, case: Case, runs: Iterable[int], count: int) -> None:
+        """Upload what the runs with these numbers need."""
+        needed = [name for number in runs for name in case.before(number, count)]
         if needed := [*needed, *(name for name in case.kept if name not in self._kept)]:
             run(self._large("PUT", needed, case.size) if case.size else self._small("PUT", needed, BODY))
             self._kept.update(case.kept)
@@ -208,12 +217,45 @@ def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace, is_lo
     before_s = peer.used_s(), own.used_s()
     found = [[way.once(case, number, count) for way in ways] for number in range(options.runs)]
     yield row(case, [*zip(*found, strict=True)], is_local)
-    if case.method in ("PUT", "DELETE"):
+    if case.method in WRITES:
         time.sleep(options.rest)  # A fixed time, which is measured: another server does not say when it is through.
         if is_local:
             peer_ms = (peer.used_s() - before_s[0]) * 1000 / (count * options.runs)
             own_ms = (own.used_s() - before_s[1]) * 1000 / (count * options.runs * (len(ways) - 1))
             yield f"| … and the rest after it | {peer_ms:.2f} | both: {own_ms:.2f} | {own_ms / peer_ms:.2f} | | | |"
+
+
+def profiled(case: Case, way: Api, cluster: Cluster, options: argparse.Namespace, folder: Path) -> str:
+    """Its row in the table of shares. The runs have numbers after those that were measured."""
+    count, pids = case.count_at(options.scale * PROFILED_RUNS), cluster.pids_by_role()
+    before_s = used_s(pids)
+    way.once(case, options.runs, count)
+    roles = used_s(pids) - before_s
+    kernel_s = roles.pop(KERNEL, 0.0)
+    profile = Profile(folder / case.name, pids, ("proxy", "object", "container"))
+    try:
+        way.once(case, options.runs + 1, count)
+    finally:
+        profile.stop()
+    packages: Counter[str] = Counter()
+    functions: Counter[str] = Counter()
+    for (package, function), samples in profile.samples().items():
+        packages[package] += samples
+        functions[function] += samples * (package != function)
+    total = packages.total() or 1
+    cells = shown(roles, roles.total()), f"{100 * kernel_s / roles.total():.0f}", shown(packages, total)
+    return f"| {case.title} | {' | '.join(cells)} | {shown(functions, total, 3)} | {total} |"
+
+
+def print_profiles(
+    cases: Sequence[Case], way: Api, cluster: Cluster, options: argparse.Namespace, folder: Path, stdout: TextIO
+) -> None:
+    print("\n| operation | processes, % | kernel, % | packages, % | dearest functions, % | samples |", file=stdout)
+    print("|---|" + "---|" * 5, file=stdout)
+    # Reads first: replicators look at writes for a minute.
+    for case in sorted(cases, key=lambda case: case.method in WRITES):
+        way.prepare(case, (options.runs, options.runs + 1), case.count_at(options.scale * PROFILED_RUNS))
+        print(profiled(case, way, cluster, options, folder), file=stdout, flush=True)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -227,6 +269,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--rest", type=float, default=REST_S, metavar="SECONDS", help="after writes")
+    parser.add_argument("--profile", action="store_true", help="say where the time of ours goes, too; needs py-spy")
     parser.add_argument("--dir", type=Path, help="where our cluster's temporary directory is made: on the same disk")
     return parser
 
@@ -237,6 +280,8 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     address = (options.endpoint.hostname or "", options.endpoint.port or 80)
     if options.endpoint.scheme != "http":
         parser.error("--endpoint: expected http://HOST:PORT; what TLS costs is not compared")
+    if options.profile and not shutil.which("py-spy"):
+        parser.error("--profile: py-spy is not in PATH; pip install py-spy")
     pids = [int(pid) for pid in options.pids.split(",") if pid] or listening(address[1])
     is_local = bool(pids) and address[0] in ("127.0.0.1", "localhost")
     folder = Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
@@ -248,7 +293,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         for way in ways:
             way.make_bucket()
             for case in cases:
-                way.prepare(case, options.runs, case.count_at(options.scale))
+                way.prepare(case, range(options.runs), case.count_at(options.scale))
         time.sleep(options.rest)  # So that the first operation does not pay for these uploads.
         unit = "CPU-ms" if is_local else "p50 ms"
         print(f"| operation | the other, {unit} | ours by S3 | ratio | Storage API | ratio | wanted |", file=stdout)
@@ -256,6 +301,8 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         for case in cases:
             for line in measured(case, ways, options, is_local):
                 print(line, file=stdout, flush=True)
+        if options.profile:
+            print_profiles(cases, ways[1], cluster, options, folder / "profiles", stdout)
     except LoadError as error:
         print(f"beside: {error}", file=sys.stderr)
         return 1

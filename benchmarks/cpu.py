@@ -18,9 +18,19 @@ def cpu_s(pid: int) -> float:
 
 def cpu_with_children_s(pid: int) -> float:
     """As cpu_s, with what its children used that have ended."""
+    return sum(_times_s(pid))
+
+
+def kernel_s(pid: int) -> float:
+    """The part of cpu_s that was the kernel's, in steps of 10 ms."""
+    return _times_s(pid)[1]
+
+
+def _times_s(pid: int) -> list[float]:
+    """User and system time, and those of children."""
     # The second field is the name in parentheses, which may hold blanks: count from the last parenthesis.
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return sum(map(int, fields[11:15])) / _TICKS_PER_S
+    return [int(field) / _TICKS_PER_S for field in fields[11:15]]
 
 
 def machine_cpu_s() -> float:

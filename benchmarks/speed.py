@@ -21,7 +21,6 @@ import json
 import multiprocessing
 import shutil
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
@@ -33,6 +32,7 @@ from typing import NamedTuple, TextIO
 
 from benchmarks.cpu import by_role
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
+from benchmarks.shares import Profile
 from tests.support.cluster import Cluster, Login, like_a_newcomers
 
 CONNECTIONS = 16
@@ -129,10 +129,7 @@ class Site:
             raise LoadError(f"PUT {container}: {answer.status} {answer.body[:200]!r}")
 
     def pids(self) -> dict[str, list[int]]:
-        pids: dict[str, list[int]] = {}
-        for process in self._cluster.processes():
-            pids.setdefault(process.role, []).append(process.pid)
-        return pids
+        return self._cluster.pids_by_role()
 
     def _small(
         self, method: str, names: Sequence[str], body: bytes = b"", container: str = "small", **more: str
@@ -312,28 +309,6 @@ def as_json(results: Sequence[Result]) -> str:
     )  # fmt: skip
 
 
-class Profile:
-    """py-spy on the processes of some roles while the benches run; needs py-spy in PATH and the right to trace."""
-
-    def __init__(self, folder: Path, pids: Mapping[str, Sequence[int]], roles: Sequence[str]) -> None:
-        folder.mkdir(parents=True, exist_ok=True)
-        self._children = [
-            subprocess.Popen(
-                ["py-spy", "record", "--pid", str(pid), "--format", "raw", "--rate", "200", "--native",
-                 "--output", str(folder / f"{role}-{pid}.txt"), "--duration", "3600"],
-                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-            )
-            for role in roles
-            for pid in list(pids.get(role, ()))[:4]
-        ]  # fmt: skip
-
-    def stop(self) -> None:
-        for child in self._children:
-            child.send_signal(2)  # py-spy writes its file at SIGINT
-        for child in self._children:
-            child.wait(30)
-
-
 def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.speed", description="Speed budgets of a whole cluster.")
     parser.add_argument("--only", default="", help="comma-separated: get-4k,head,put-4k,delete,listing,get-64m,…")
@@ -363,7 +338,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                 cluster.start(*(() if options.daemons else ("--no-daemons",)))
                 sites.append(Site(cluster, cluster.login(), options.scale, options.large_connections))
             if options.profile:
-                stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object")).stop)
+                stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object"), is_native=True).stop)
             results = []
             for benches in zip(*(site.benches() for site in sites), strict=True):
                 if not wanted or benches[0].name in wanted:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from objstore.account.passes.reap import AccountReaper
+from objstore.container.account_update import AccountUpdates
 from objstore.container.passes.reconcile import ContainerReconciler
 from objstore.core.timestamp import ZERO
 from objstore.db import rows
@@ -22,7 +23,6 @@ from objstore.object.passes.deliver import Deliverer, Delivery
 from objstore.object.passes.unreported import UnreportedRows
 from objstore.object.update import ContainerUpdates
 from objstore.proxy import agreed_read, database_dates, quorum, timestamps, voters
-from objstore.proxy.container_write import ContainerWrites
 from objstore.proxy.quorum import WriteQuorum
 from objstore.replication import db_replicator
 from objstore.runtime.votes import Votes
@@ -162,8 +162,8 @@ def _containers_trust_clocks() -> None:
 
 
 def _accounts_hear_later() -> None:
-    """A container is made or deleted whether or not its account has heard of it."""
-    ContainerWrites.is_listed = lambda *_: True  # type: ignore[method-assign]
+    """A container's servers say that its account has the row, and leave that to their updaters."""
+    AccountUpdates.send = lambda self, request, path, nodes, info: [201] * len(nodes)  # type: ignore[method-assign]
 
 
 def _handoffs_vote() -> None:

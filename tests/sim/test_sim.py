@@ -49,7 +49,7 @@ PROMISE_CAUGHT_BY = {
     "one answer": "killed,clocks",
     "clocks trusted": "clocks",
     "containers trust clocks": "clocks",
-    "accounts hear later": "busy",
+    "accounts hear later": "none",
     "handoffs vote": "busy",
     "digests ignored": "killed",
     "promises forgotten": "none",

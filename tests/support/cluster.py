@@ -317,6 +317,12 @@ class Cluster:
             if row["pid"]
         ]
 
+    def pids_by_role(self) -> dict[str, list[int]]:
+        found: dict[str, list[int]] = {}
+        for each in self.processes():
+            found.setdefault(each.role, []).append(each.pid)
+        return found
+
     @property
     def supervisor_pid(self) -> int:
         assert self._process is not None
