@@ -44,6 +44,14 @@ class ContainerDeletions:
         self._writes = writes
 
     def delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        """Also who finds it gone sees to the account's listing: the one who deleted it may have been told 503."""
+        answer = self._delete(request, account, container, headers)
+        is_gone = answer.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_FOUND)
+        if is_gone and not self._writes.bring_row(request, account, container):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return answer
+
+    def _delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
         refused = _refusal(self._infos.container_with_rows(request.environ, account, container))
         if refused is not None:
             return refused
@@ -59,20 +67,18 @@ class ContainerDeletions:
             is_begun = is_begun or any(is_success(reply.status) for reply in write.replies)
             if not is_begun:
                 self._open(request, account, container)
-                return self._listed(request, account, container, date, write, write_answer(write))
+                return write_answer(write)
             after = self._infos.container_with_rows(request.environ, account, container)
             if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
                 break  # Those who were asked have refused, and have not heard from the one who did it.
             if not (after.exists and after.was_deleted):
                 # Once it was done, a second time finds nothing.
-                answer = _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
-                return self._listed(request, account, container, date, write, answer)
+                return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
             green.sleep(pause_s)
         # Nobody takes back what is there: then it stays, and so does the container. What was changed since, stands.
         undoing = date._replace(stamp=Timestamp(date.stamp.ticks + 1)) if date.is_final else None
-        write = self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
-        if date.is_final:
-            self._writes.is_listed(request, account, container, write)
+        self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
+        self._writes.bring_row(request, account, container)
         return failure(HTTPStatus.CONFLICT)
 
     def settled(self, request: Request, account: str, container: str) -> ContainerInfo:
@@ -121,15 +127,6 @@ class ContainerDeletions:
             if info.is_closed:  # Else another one who deleted it has opened it, or it was made anew since.
                 return info, date
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-
-    def _listed(
-        self, request: Request, account: str, container: str, date: Date, write: Write, answer: Response
-    ) -> Response:
-        """The answer; but 503 for one that says the container is gone, where listings of its account may not."""
-        is_gone = answer.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_FOUND)
-        if is_gone and date.is_final and not self._writes.is_listed(request, account, container, write):
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return answer
 
     def _open(self, request: Request, account: str, container: str) -> None:
         """Where that does not reach enough servers, the next who waits does it again."""

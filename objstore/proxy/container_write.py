@@ -8,6 +8,7 @@ from objstore.core.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.http.request import Request
+from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.database_dates import Date, date_of
 from objstore.proxy.headers import trace_headers
@@ -72,15 +73,18 @@ class ContainerWrites:
         return written
 
     def is_listed(self, request: Request, account: str, container: str, write: Write) -> bool:
-        """Whether every later listing of the account has a PUT or DELETE with a final date. Where the container's
-        servers have not brought its row to a majority, that is done from here."""
+        """Whether every later listing of the account has a PUT with a final date. As a rule its servers see to that."""
+        taken = takers(ACCOUNT, write.replicas.requests, write.replies)
+        is_taken = is_majority(self._services, self._services.account_place(account), taken)
+        return is_taken or self.bring_row(request, account, container)
+
+    def bring_row(self, request: Request, account: str, container: str) -> bool:
+        """Tell the account how the container is now; whether a majority of its servers has heard."""
         services, environ = self._services, request.environ
-        owner = services.account_place(account)
-        if is_majority(services, owner, takers(ACCOUNT, write.replicas.requests, write.replies)):
-            return True
-        row = self._infos.container_row(environ, account, container)
+        status, row = self._infos.container_row(environ, account, container)
         if row is None:
-            return False
+            return status == HTTPStatus.NOT_FOUND
+        owner = services.account_place(account)
         headers = [("Host", "localhost"), *((title(name), value) for name, value in row.headers().items())]
         headers += [*trace_headers(environ), ("Content-Length", "0")]
         report = BackendRequest("PUT", owner.path + quoted(f"/{container}"), headers)

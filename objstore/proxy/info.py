@@ -99,11 +99,11 @@ class Infos:
         place = self._services.container_place(account, container)
         return container_info.decode(*self._head(environ, place, ""))
 
-    def container_row(self, environ: Environ, account: str, container: str) -> AccountUpdate | None:
-        """What its account is to know of it now; None where nobody can say."""
+    def container_row(self, environ: Environ, account: str, container: str) -> tuple[int, AccountUpdate | None]:
+        """Its status, and what its account is to know of it: nothing where there never was one, or nobody knows."""
         place = self._services.container_place(account, container)
-        _, headers = self._head(environ, place, "", with_rows=True)
-        return None if container_info.known_policy(headers) is None else container_info.row(headers)
+        status, headers = self._head(environ, place, "", with_rows=True)
+        return status, None if container_info.known_policy(headers) is None else container_info.row(headers)
 
     def is_surely_there(self, account: str, container: str) -> bool:
         """Whether everybody may go by that for now; where consistency is not strong nobody asks for more."""

@@ -129,9 +129,8 @@ def test_no_read_misses_an_acknowledged_write(faults, seeds):
     assert re.search(r"^runs that hold +8$", told, re.MULTILINE), told
 
 
-@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "3..4")])
+@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "1..3"), ("3", "1..3")])
 def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults, seeds):
-    """Other seeds show what doc/operations/consistency.md says of changes that are not answered yet."""
     passes("--mix", "churn", "--seeds", seeds, "--faults", faults, "--jobs", "2")
 
 

@@ -15,6 +15,7 @@ import itertools
 import logging
 import shutil
 import socket
+import tempfile
 from array import array
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -202,10 +203,22 @@ class Away:
 
     def __enter__(self):
         if self._objects.exists():
+            eventually(self._is_copied, "its files are copied")
+
+    def _is_copied(self):
+        """A server's threads may still be at work behind their answers: files come and go."""
+        shutil.rmtree(self._kept, ignore_errors=True)
+        try:
             shutil.copytree(self._objects, self._kept)
+        except (shutil.Error, FileNotFoundError):
+            return False
+        return True
 
     def __exit__(self, *_):
-        shutil.rmtree(self._objects, ignore_errors=True)
+        if self._objects.exists():
+            missed = tempfile.mkdtemp(prefix="missed-", dir=self._objects.parents[2])
+            self._objects.rename(missed)
+            shutil.rmtree(missed, ignore_errors=True)
         if self._kept.exists():
             self._kept.rename(self._objects)
 

@@ -68,7 +68,7 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     try:
         result = broker.delete(timestamp, is_final=is_final(request.header))
     except NotFound:
-        return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
+        return _reported(request, plain(HTTPStatus.NOT_FOUND, NO_CONTAINER), ())
     if not result.is_empty:
         return plain(HTTPStatus.CONFLICT, "The container is not empty")
     if not (result.is_deleted or is_final(request.header)):

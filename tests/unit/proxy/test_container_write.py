@@ -39,6 +39,15 @@ def test_what_most_servers_of_the_account_cannot_hear_of_is_503(strong_nodes, ma
     assert machines[0].request(method, f"{ACCOUNT}/{name}").status == 503
 
 
+def test_a_delete_that_is_tried_again_after_that_is_listed_as_done(strong_nodes, machines, primaries):
+    refuse_rows(strong_nodes, primaries[1:])
+    assert machines[0].delete(f"{ACCOUNT}/c").status == 503
+    refuse_rows(strong_nodes, primaries[1:], "container-server")
+    assert [machines[0].delete(f"{ACCOUNT}/{name}").status for name in ("c", "never there")] == [404, 404]
+    strong_nodes.unplug(primaries[0])
+    assert json.loads(machines[1].get(ACCOUNT).body) == []
+
+
 def test_nothing_more_is_sent_where_a_majority_has_the_row(strong_nodes, machines, primaries):
     refuse_rows(strong_nodes, primaries[:1])
     assert machines[0].put(f"{ACCOUNT}/new").status == 201
