@@ -13,7 +13,7 @@ Daemons look at what was written for a minute after it. So both servers rest aft
 pays for another one. The row `… and the rest after it` has all that a server has used from the first run on.
 
 With --profile each operation is then sent to ours by S3 twice more, for a table of where its time goes: once to count
-by processes and kernel, once under py-spy, which has to be in PATH.
+by processes and kernel, once under py-spy, which has to be in PATH. Of small writes that counts Python alone.
 
 Wanted, at most: GET of 4 KiB 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; PUT of 64 MiB 1.2, GET 1.0; a page 0.05.
 """
@@ -36,7 +36,7 @@ from urllib.parse import urlsplit
 
 from benchmarks.cpu import cpu_s
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
-from benchmarks.shares import KERNEL, Profile, shown, used_s
+from benchmarks.shares import KERNEL, PYTHON, RUNNING, Profile, shown, used_s
 from tests.s3.signing import UNSIGNED, Signer
 from tests.support.cluster import Cluster, like_a_newcomers
 from tests.support.s3 import signed_headers
@@ -232,7 +232,8 @@ def profiled(case: Case, way: Api, cluster: Cluster, options: argparse.Namespace
     way.once(case, options.runs, count)
     roles = used_s(pids) - before_s
     kernel_s = roles.pop(KERNEL, 0.0)
-    profile = Profile(folder / case.name, pids, ("proxy", "object", "container"))
+    manner = PYTHON if case.method in WRITES and not case.size else RUNNING
+    profile = Profile(folder / case.name, pids, ("proxy", "object", "container"), manner)
     try:
         way.once(case, options.runs + 1, count)
     finally:

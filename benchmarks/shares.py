@@ -11,6 +11,12 @@ from pathlib import Path
 from benchmarks.cpu import by_role, kernel_s
 
 KERNEL = "kernel"
+NATIVE = ("--native", "--rate", "200")
+"""With the frames of C, for which a process is stopped at each sample."""
+RUNNING = ("--nonblocking", "--nolineno", "--rate", "50")
+PYTHON = (*RUNNING, "--gil")
+"""Without the kernel, SQLite and digests. Where many processes wait for a core, RUNNING counts that wait as the time of
+the system call that woke another one."""
 _SHOWN = 0.02
 _WORKERS_AT_MOST = 4
 
@@ -30,16 +36,15 @@ def shown(amounts: Mapping[str, float], total: float, most: int | None = None) -
 
 class Profile:
     """py-spy on the processes of some roles until stop(); needs py-spy in PATH and the right to trace. It writes a file
-    of stacks for each. is_native: with the frames of C, for which each process is stopped at each sample."""
+    of stacks for each. manner: NATIVE, RUNNING or PYTHON."""
 
     def __init__(
-        self, folder: Path, pids: Mapping[str, Sequence[int]], roles: Iterable[str], *, is_native: bool = False
+        self, folder: Path, pids: Mapping[str, Sequence[int]], roles: Iterable[str], manner: Sequence[str]
     ) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self._files = {
             pid: folder / f"{role}-{pid}.txt" for role in roles for pid in pids.get(role, ())[:_WORKERS_AT_MOST]
         }
-        manner = ["--native", "--rate", "200"] if is_native else ["--nonblocking", "--nolineno", "--rate", "50"]
         self._children = [
             subprocess.Popen(
                 ["py-spy", "record", "--pid", str(pid), "--format", "raw", *manner, "--full-filenames",

@@ -32,7 +32,7 @@ from typing import NamedTuple, TextIO
 
 from benchmarks.cpu import by_role
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
-from benchmarks.shares import Profile
+from benchmarks.shares import NATIVE, Profile
 from tests.support.cluster import Cluster, Login, like_a_newcomers
 
 CONNECTIONS = 16
@@ -338,7 +338,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                 cluster.start(*(() if options.daemons else ("--no-daemons",)))
                 sites.append(Site(cluster, cluster.login(), options.scale, options.large_connections))
             if options.profile:
-                stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object"), is_native=True).stop)
+                stack.callback(Profile(options.profile, sites[0].pids(), ("proxy", "object"), NATIVE).stop)
             results = []
             for benches in zip(*(site.benches() for site in sites), strict=True):
                 if not wanted or benches[0].name in wanted:
