@@ -24,7 +24,7 @@ _VALUES = {
     "content_type": "CASE WHEN instr(content_type, ';') THEN listed_type(content_type) ELSE content_type END",
     "last_modified": (
         "CASE WHEN length(created_at) = 16 OR (substr(created_at, 17, 1) = '_' AND created_at NOT GLOB '*[-+]*') THEN "
-        "strftime('%Y-%m-%dT%H:%M:%S', substr(created_at, 1, 10), 'unixepoch') || substr(created_at, 11, 6) || '0' "
+        "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0' "
         "ELSE listed_time(created_at) END"
     ),
 }
