@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import random
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import count
@@ -159,14 +160,15 @@ class Conversation:
         return [self._told[number] for number in sorted(self._told)]
 
     def make_containers(self) -> None:
-        """Before all else."""
+        """Before all else. One of the proxies may be on a machine that is hurt all the time."""
         for name in (STAYS, CHURNED):
             for attempt in range(_ATTEMPTS):
-                if self._ask(Request(Verb.PUT, name, 0, f"{attempt} {name}")).is_done:
+                if self._ask(Request(Verb.PUT, name, attempt % 2, f"{attempt} {name}")).is_done:
                     break
                 self._site.wait(_AGAIN_S)
             else:
-                raise RuntimeError(f"no container {name} after {_ATTEMPTS} attempts")
+                told = Counter((each.via, each.status) for each in self.operations)
+                raise RuntimeError(f"no container {name} after {_ATTEMPTS} attempts: {dict(told)}")
 
     def talk(self, client: int) -> None:
         """All that one client does."""
