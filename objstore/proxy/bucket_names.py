@@ -70,7 +70,8 @@ class ClaimedNames:
     def owner(self, environ: Environ, bucket: str) -> str | None:
         known = self._known.get(bucket, _NOTHING)
         stamp = self._services.generations.stamp(_generation(bucket))
-        if known.stamp == stamp and self._services.clock.monotonic() < known.until_s:
+        is_kept = known.stamp == stamp and self._services.clock.monotonic() < known.until_s
+        if is_kept and self._still_holds(environ, bucket, known.owner):
             return known.owner
         try:
             found = self._standing(environ, bucket, self._claims(bucket, is_majority=False))
@@ -88,6 +89,13 @@ class ClaimedNames:
     def release(self, bucket: str, account: str) -> None:
         self._withdraw(bucket, account)
         self._changed(bucket)
+
+    def _still_holds(self, environ: Environ, bucket: str, owner: str | None) -> bool:
+        """Where consistency is strong another machine's change counts at once: a name is somebody's for as long as the
+        container is there, and that it is nobody's is not kept."""
+        if not self._services.settings.is_strong:
+            return True
+        return owner is not None and self._infos.container(environ, owner, bucket).status != 404
 
     def _changed(self, bucket: str) -> int:
         """What any worker of this machine knows of the name ends."""

@@ -84,5 +84,5 @@ def _ask_all(calls: PrimaryCalls, post_quorum_s: float) -> _Answers | None:
                 calls.let_go(exchange)
         is_enough = len(voters.indexes) + unknown >= majority(len(calls.nodes))
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
-    is_heard = until_s < math.inf or len(latest) + unknown == len(calls.nodes)
-    return _Answers(latest, bool(unknown)) if is_heard else None
+    has_quorum = until_s < math.inf or len(latest) + unknown == len(calls.nodes)
+    return _Answers(latest, bool(unknown)) if has_quorum else None
