@@ -7,7 +7,8 @@ others, could find what was there before. So:
     two of three have the same            that is it
     one has something newer               the others are asked, too. When all have answered, the newest that a majority
                                           has or has gone beyond is it: what is newer still was never acknowledged
-    all three have something else         the newest is brought to the others; where that fails, as above
+    all three have something else         the newest is brought to the others; where that fails, as above, unless
+                                          its body lies below a POST that would be answered on an older one
     nobody else can be asked              whoever has the newest brings it to the others; then a majority has it
 
 An object has two dates, that of its body and that of its last POST, and of each the majority decides. Who knows nothing
@@ -77,11 +78,11 @@ class Agreement:
         last = self.majority - 1
         if len(self._voters) < self._count and (bodies[0], changes[0]) != (bodies[last], changes[last]):
             return ()  # Somebody who was not heard, or has forgotten, may have had the newest, too.
-        return tuple(
-            index
-            for index, times in _known(self._copies).items()
-            if (times.data, times.touched) == (bodies[last], changes[last])
-        )
+        agreed = bodies[last], changes[last]
+        holders = tuple(index for index, times in _known(self._copies).items() if (times.data, times.touched) == agreed)
+        if len(holders) < self.majority and any(bodies[last] < body < changes[last] for body in bodies):
+            return ()  # That body's PUT may yet reach a copy that lacks the POST, and then has come before the POST.
+        return holders
 
     def spread(self) -> Spread | None:
         """What is to be brought where, so that the answer can be said; None when all who count are level."""
@@ -109,4 +110,4 @@ def _known(copies: dict[int, Times]) -> dict[int, Times]:
     there = {times.touched: times for times in known.values() if times.is_there}
     if len(there) == 0 or all(times.is_there for times in known.values()):
         return known
-    return {index: there.get(times.touched, times) for index, times in known.items()}
+    return {index: times if times.is_there else there.get(times.touched, times) for index, times in known.items()}

@@ -52,9 +52,15 @@ def heard(count, *answers, voteless=()):
         (3, [there(5, 8), gone(7), gone(7)], (1, 2), None),
         # It has expired: a GET says no more than when it was last changed.
         (3, [gone(8), there(5, 8)], (0, 1), None),
+        # One POST on two bodies does not make them the same.
+        (4, [gone(2), there(1, 4), there(3, 4)], (), Spread(2, (0, 1))),
         (4, [there(5), there(5)], (), None),
         (4, [there(5), there(5), there(5)], (0, 1, 2), None),
         (4, [there(5), there(6), there(6), there(5)], (0, 3), None),
+        # The PUT of 6 may be on its way to the first, and would then show below the POST that was read on 5.
+        (3, [there(5), there(5, 7), there(6, 7)], (), Spread(2, (0, 1))),
+        (3, [there(5, 7), there(5, 7), there(6, 7)], (0, 1), None),
+        (3, [there(5), there(5, 7), there(8)], (1,), None),
     ],
 )
 def test_who_has_what_a_majority_has(count, answers, holders, spread):
