@@ -16,9 +16,9 @@ from objstore.wire import account_info, account_update
 
 def put(service: AccountService, request: Request) -> Response:
     path = request.backend_path(3, 4)
-    service.node.check_room(path)
     if path.container is not None:
         return put_row(service, request, path)
+    service.node.check_room(path)
     return put_account(service, request, path)
 
 
@@ -43,12 +43,13 @@ def put_account(service: AccountService, request: Request, path: BackendPath) ->
 def put_row(service: AccountService, request: Request, path: BackendPath) -> Response:
     """Durable when answered. 201, or 204 when the container says it is deleted."""
     assert path.container is not None
-    update = account_update.decode(request.header)
+    put, delete, object_count, bytes_used, policy_index = account_update.decode(request.header)
+    is_deleted = int(is_gone(put, delete, object_count))
+    if not is_deleted:  # Who deletes a container makes room, and waits for this row.
+        service.node.check_room(path)
     broker = service.broker(path)
     if not _takes_rows(service, request, path, broker):
         return plain(HTTPStatus.NOT_FOUND, "No such account")
-    put, delete, object_count, bytes_used, policy_index = update
-    is_deleted = int(is_gone(put, delete, object_count))
     broker.report(ContainerRow(path.container, put, delete, object_count, bytes_used, is_deleted, policy_index))
     return plain(HTTPStatus.NO_CONTENT if delete > put else HTTPStatus.CREATED)
 

@@ -4,6 +4,9 @@ import json
 
 import pytest
 
+from objstore.core.errors import InsufficientStorage
+from objstore.runtime.devices import Devices
+
 ACCOUNT = "/v1/AUTH_a"
 CHANGES = [("PUT", "new", 201, ["c", "new"]), ("DELETE", "c", 204, [])]
 
@@ -45,6 +48,15 @@ def test_a_delete_that_is_tried_again_after_that_is_listed_as_done(strong_nodes,
     refuse_rows(strong_nodes, primaries[1:], "container-server")
     assert [machines[0].delete(f"{ACCOUNT}/{name}").status for name in ("c", "never there")] == [404, 404]
     strong_nodes.unplug(primaries[0])
+    assert json.loads(machines[1].get(ACCOUNT).body) == []
+
+
+def test_a_container_is_deleted_and_listed_no_more_while_all_disks_are_full(machines, monkeypatch):
+    def is_full(self, device, *_):
+        raise InsufficientStorage(device)
+
+    monkeypatch.setattr(Devices, "check_reserve", is_full)
+    assert machines[0].delete(f"{ACCOUNT}/c").status == 204
     assert json.loads(machines[1].get(ACCOUNT).body) == []
 
 
