@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+from functools import partial
 
 import pytest
 
@@ -28,6 +29,11 @@ def reasons(machine):
     return [reason["text"] for reason in json.loads(output)["reasons"]]
 
 
+def body_unless_503(machine, path):
+    status, _, body = machine.request("GET", path)
+    return [] if status == 503 else [body]
+
+
 def test_three_machines_become_one_cluster(machines):
     first = machines.add()
     second, third = machines.add(), machines.add()
@@ -43,7 +49,9 @@ def test_three_machines_become_one_cluster(machines):
         until(lambda put=put, name=name: put("PUT", name, b"x" + name.encode())[0] == 201, "an object is stored")
     for machine in machines.all:
         for other in machines.all:
-            assert machine.request("GET", f"/c/{other.name}")[2] == f"x/c/{other.name}".encode()
+            # Until then what the old ring has put on one node cannot be brought to a majority: 503, and nothing else.
+            path = f"/c/{other.name}"
+            assert until(partial(body_unless_503, machine, path), "an object is read") == [f"x{path}".encode()]
     # No secret of any of them is in a log, and none was printed but the token.
     secrets = [first.key(), (first.directory.etc / "cluster.key").read_text().strip(), first.token_printed]
     for machine in machines.all:
