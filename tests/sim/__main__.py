@@ -115,7 +115,8 @@ def _parser() -> argparse.ArgumentParser:
         choices=MIXES,
         default=MIXES[0],
         help="what goes wrong (deep: tests/sim/losses.py; accounts: reaped.py; rsync: rsync.py; policies: minds.py); "
-        "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container",
+        "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container; "
+        "race: of one object",
     )
     parser.add_argument(
         "--faults",

@@ -24,6 +24,7 @@ OBJECTS = (f"{STAYS}/o0", f"{STAYS}/o1", f"{STAYS}/o2", f"{CHURNED}/o")
 CLIENTS, _STEPS = 4, 9
 _PAUSES_S = (0.0, 0.0, 1.0, 5.0, 12.0)
 _CHURNING_STEPS, _SHORT_PAUSES_S = 25, (0.0, 0.0, 0.3, 1.0, 1.5)
+_RACING_STEPS, _RACING_PAUSES_S = 20, (0.0, 0.0, 0.1, 0.5, 2.0)
 _SIZES = (40, 40, 6000)
 _MEET_EVERY_S = 20.0
 _AGAIN_S = 0.5
@@ -126,6 +127,26 @@ def churn(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
             chance.choice(_SHORT_PAUSES_S) + chance.uniform(0, 0.05),
             [write, _read(chance, chance.choice((path, CHURNED)), there)],
         )
+
+
+def race(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
+    """Of the mix `race`: one object that everybody writes and reads all the time."""
+    chance = random.Random(f"client {client} of {seed}")
+    for step in range(_RACING_STEPS):
+        here, there = chance.choices((0, 1), k=2)
+        tag, path = f"{client}.{step}", OBJECTS[0]
+        read = Request(Verb.GET, path, there)
+        first = chance.choices(
+            (
+                Request(Verb.PUT, path, here, tag, _SIZES[0]),
+                Request(Verb.POST, path, here, tag),
+                Request(Verb.DELETE, path, here),
+                Request(Verb.PUT, path, here, tag, _SIZES[0], condition=_CREATES),
+                read,
+            ),
+            (5, 3, 2, 1, 4),
+        )[0]
+        yield chance.choice(_RACING_PAUSES_S) + chance.uniform(0, 0.05), [first, read]
 
 
 class Site(Protocol):

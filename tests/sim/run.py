@@ -16,7 +16,7 @@ from objstore.replication import catching_up
 from tests.sim import rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import Clients
-from tests.sim.conversation import Script, churn, script
+from tests.sim.conversation import Script, churn, race, script
 from tests.sim.disk import SimFs
 from tests.sim.faults import Faults
 from tests.sim.history import History
@@ -33,7 +33,7 @@ from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
 
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
-JUDGED = {"reads": script, "churn": churn}
+JUDGED = {"reads": script, "churn": churn, "race": race}
 """Mixes that judge what clients are told, and what these do."""
 MIXES = ("plain", "deep", "accounts", "rsync", "policies", *JUDGED)
 _PAUSE_S = 61.0
