@@ -32,8 +32,8 @@ CLOSED_S = 5.0
 PATIENCE_S = 8.0
 """How long others wait for the outcome."""
 _LOOK_INTERVAL_S = 0.05
-_PAUSES_S = (0.05, 0.1, 0.2, 0.4, 0.8)
-"""While what came too late is taken back."""
+_PAUSES_S = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 1.6, 1.6)
+"""Before each try, while what came too late is taken back. Its proxy may be waiting for a slow server."""
 
 
 class ContainerDeletions:
@@ -62,6 +62,7 @@ class ContainerDeletions:
         before, date = closed
         is_begun = is_done = False
         for pause_s in _PAUSES_S:
+            green.sleep(pause_s)
             write = self._writes.send(request, "DELETE", account, container, headers, date)
             is_done = is_done or is_success(write.status)
             is_begun = is_begun or any(is_success(reply.status) for reply in write.replies)
@@ -74,7 +75,6 @@ class ContainerDeletions:
             if not (after.exists and after.was_deleted):
                 # Once it was done, a second time finds nothing.
                 return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
-            green.sleep(pause_s)
         # Nobody takes back what is there: then it stays, and so does the container. What was changed since, stands.
         undoing = date._replace(stamp=Timestamp(date.stamp.ticks + 1)) if date.is_final else None
         self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)

@@ -108,6 +108,14 @@ def test_it_is_deleted_also_when_what_came_too_late_goes_before_that_is_tried_ag
     assert len(deletions) == 2
 
 
+def test_what_is_taken_back_in_the_last_pause_does_not_keep_the_container(machines, at_look, monkeypatch):
+    sleep, last_s = green.sleep, 0.0123
+    monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, last_s))
+    monkeypatch.setattr(green, "sleep", lambda s: send_row(machines[1], "DELETE") if s == last_s else sleep(s))
+    at_look(3, lambda: send_row(machines[1]))
+    assert machines[0].delete(CONTAINER).status == 204
+
+
 def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machines, at_look, monkeypatch):
     monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
     at_look(3, lambda: send_row(machines[1]))
