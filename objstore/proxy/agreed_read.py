@@ -5,27 +5,42 @@ One primary is sent the client's request, and as many others as make a majority 
 copies made level where they have to be, and whoever has the right one is sent the request (agreement.py). Without a
 majority nobody knows: 503.
 
+What no majority has had may be a write that its proxy is about to date again, or to answer with 404 (withdrawal.py). So
+those who were brought something are asked again: either side may have got something else meanwhile.
+
 Where no primary has heard of the name the handoffs are asked as by any read (read.py): it may have been stored while
 all primaries were away, by a policy that allows that.
 """
 
 from __future__ import annotations
 
+from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest, Exchange, Found
 from objstore.proxy.agreement import Agreement
 from objstore.proxy.primary_calls import PrimaryCalls
 from objstore.proxy.voters import Voters
 from objstore.ring.model import Node
+from objstore.runtime.clock import Clock
 from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.times import Times
 
-_ROUNDS_AT_MOST = 8
+_ROUNDS_AT_MOST = 16
 """The name may be written all the time; each round finds it newer."""
+_LEVELLINGS = 4
+"""How often copies are made level and asked again. Where the name is written all the time they never say the same: then
+it has to do that a majority has gone beyond what is answered."""
+_FAILURES = 2
+_UNDER_WAY_S = 60.0
+"""How long after its date a write may still be withdrawn, with room for clocks that differ."""
 _DATES = (WRITTEN, CHANGED)
 _WITH_COPY = frozenset(
     {HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE}
 )
+
+
+def may_be_under_way(stamp: Timestamp, clock: Clock) -> bool:
+    return abs(clock.now().seconds - stamp.seconds) < _UNDER_WAY_S
 
 
 class FoundRead:
@@ -44,12 +59,14 @@ class AgreedRead:
     """run() once; then `winner` (its head is final, its body unread), or `status` and `heads`, as of a Read.
     knows_nothing: no primary has heard of the name."""
 
-    def __init__(self, calls: PrimaryCalls, *, is_thorough: bool = False) -> None:
+    def __init__(self, calls: PrimaryCalls, clock: Clock, *, is_thorough: bool = False) -> None:
         """is_thorough: all primaries are asked and made level, for a write whose condition each of them judges."""
         self._calls = calls
+        self._clock = clock
         self._is_thorough = is_thorough
         self._agreement = Agreement(len(calls.nodes))
         self._voters = Voters()
+        self._levellings = self._failures = 0
         self._full: Exchange | None = None
         self.winner: Exchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
@@ -66,17 +83,12 @@ class AgreedRead:
                 self._make_all_level()
             elif self._is_agreed_at_once():
                 return
-            was_levelled = False
             for _ in range(_ROUNDS_AT_MOST):
                 holders = self._listen()
-                if 0 < len(holders) < agreement.majority and not was_levelled:
-                    was_levelled = True  # Once: where the name is written all the time the copies never are.
-                    if self._make_level():
-                        continue
-                if holders:
+                if holders and self._will_do(holders):
                     if self._answer(holders):
                         return
-                elif agreement.knows_nothing or not agreement.is_quorate or not self._make_level():
+                elif not agreement.is_quorate or self._failures == _FAILURES or not self._make_level():
                     break
             self.knows_nothing = agreement.is_quorate and agreement.knows_nothing
             self._drop_full()
@@ -121,12 +133,19 @@ class AgreedRead:
             if not self._calls.active and not self._calls.ask_next(self._calls.how_new):
                 return ()
 
+    def _will_do(self, holders: tuple[int, ...]) -> bool:
+        """Whether what these have may be answered."""
+        agreement = self._agreement
+        if len(holders) >= agreement.majority or self._levellings >= _LEVELLINGS or agreement.spread() is None:
+            return True
+        return self._failures > 0 and not may_be_under_way(agreement.copy_of(holders[0]).touched, self._clock)
+
     def _make_all_level(self) -> None:
-        while self._calls.active:
-            for exchange in self._calls.wait():
-                self._take(exchange)
         for _ in self._calls.nodes:
-            if not self._make_level():
+            while self._calls.active:
+                for exchange in self._calls.wait():
+                    self._take(exchange)
+            if self._failures or not self._make_level():
                 break
 
     def _take(self, exchange: Exchange) -> None:
@@ -148,6 +167,7 @@ class AgreedRead:
             self._drop_full()
             self._full = exchange
         else:
+            self._drop_full_of(primary)  # It may be of another copy than the one that counts now.
             calls.let_go(exchange)
 
     def _answer(self, holders: tuple[int, ...]) -> bool:
@@ -170,16 +190,26 @@ class AgreedRead:
         return True
 
     def _make_level(self) -> bool:
-        """Have the newest copy brought to those who lack it; False when that has changed nothing."""
+        """Have the newest copy brought to those who lack it; False when nobody does."""
         spread = self._agreement.spread()
         if spread is None:
             return False
-        level = self._calls.spread(spread.holder, spread.lacking)
-        for primary in level:
-            self._agreement.brought(spread.holder, primary)
-            if self._full is not None and self._full.node.index == primary:
-                self._drop_full()
-        return bool(level)
+        calls = self._calls
+        level = calls.spread(spread.holder, spread.lacking)
+        self._levellings += bool(level)
+        self._failures += not level
+        for primary in spread.lacking:
+            if primary in level and self._levellings > _LEVELLINGS:
+                self._agreement.brought(spread.holder, primary)
+            else:
+                self._agreement.lose(primary)
+                calls.ask(calls.nodes[primary], calls.how_new)
+            self._drop_full_of(primary)
+        return True
+
+    def _drop_full_of(self, primary: int) -> None:
+        if self._full is not None and self._full.node.index == primary:
+            self._drop_full()
 
     def _drop_full(self) -> None:
         if self._full is not None:

@@ -57,6 +57,9 @@ class Agreement:
         self._copies.pop(primary, None)
         self._voters.discard(primary)
 
+    def copy_of(self, primary: int) -> Times:
+        return self._copies[primary]
+
     @property
     def is_quorate(self) -> bool:
         """Whether a majority has answered."""

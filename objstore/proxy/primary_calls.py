@@ -127,10 +127,14 @@ class PrimaryCalls:
 
     def spread(self, holder: int, lacking: Sequence[int]) -> list[int]:
         """Have one primary bring what it has to others; those that have it now."""
+        return self.spread_from(self.nodes[holder], lacking)
+
+    def spread_from(self, holder: Node, lacking: Sequence[int]) -> list[int]:
+        """As spread, by any node."""
         ids = {self.nodes[primary].id: primary for primary in lacking}
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
         request = self.how_new._replace(method=SPREAD, headers=headers)
-        exchange = self._means.caller.start(self.nodes[holder], request, use_replication=self._use_replication)
+        exchange = self._means.caller.start(holder, request, use_replication=self._use_replication)
         if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + self._times.answer_s):
             exchange.fail(PeerTimedOut(f"no answer to {SPREAD}"))
         if not self.is_answered(exchange):

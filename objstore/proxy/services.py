@@ -22,7 +22,7 @@ from objstore.http.environ import Environ
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Caller, Finder, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.proxy.agreed_read import AgreedRead, FoundRead
+from objstore.proxy.agreed_read import AgreedRead, FoundRead, may_be_under_way
 from objstore.proxy.error_limit import ErrorLimiter
 from objstore.proxy.fault import FaultLog
 from objstore.proxy.level_read import LevelRead
@@ -40,8 +40,9 @@ from objstore.runtime.clock import Clock, DatingClock
 from objstore.runtime.generations import Generations
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.lease import HOLDER
+from objstore.wire.object_read import CHANGED
 from objstore.wire.promise import Order
-from objstore.wire.times import WANTS_DIGEST
+from objstore.wire.times import WANTS_DIGEST, timestamp_in
 
 _PLACES_REMEMBERED = 1024
 REPLICATION_FLAG = "HTTP_X_BACKEND_USE_REPLICATION_NETWORK"
@@ -225,7 +226,7 @@ class Services:
             usable = [*filterfalse(self._errors.is_limited, primaries)]
             if (found := self._finder.agreed(usable, majority(len(primaries)), request)) is not None:
                 return FoundRead(request, *found)
-        agreed = AgreedRead(self.primary_calls(place, request, use_replication), is_thorough=is_thorough)
+        agreed = AgreedRead(self.primary_calls(place, request, use_replication), self.clock, is_thorough=is_thorough)
         agreed.run()
         if not agreed.knows_nothing:
             return agreed
@@ -280,7 +281,8 @@ class Services:
     def _read_lent(
         self, place: Place, request: BackendRequest, agreed: AgreedRead, use_replication: bool
     ) -> Read | AgreedRead:
-        """What handoffs have of a name that no primary has heard of."""
+        """What handoffs have of a name that no primary has heard of. What is recent is brought to the primaries first,
+        which then have the word: the next read may not hear that handoff."""
         plan = ReadPlan(len(place.primaries), answers_required=1)
         read = Read(
             self.caller,
@@ -291,9 +293,19 @@ class Services:
             use_replication=use_replication,
         )
         read.run(place.order.lending(place.ring, place.partition))
-        if read.winner is not None:
+        if read.winner is None:
+            agreed.status = HTTPStatus.NOT_FOUND
+            return agreed
+        assert read.winner.head is not None
+        if not may_be_under_way(timestamp_in(read.winner.head.headers, CHANGED), self.clock):
             return read
-        agreed.status = HTTPStatus.NOT_FOUND
+        calls = self.primary_calls(place, request, use_replication)
+        calls.spread_from(read.winner.node, list(calls.nodes))
+        agreed = AgreedRead(calls, self.clock)
+        agreed.run()
+        if agreed.knows_nothing:
+            return read
+        read.winner.discard()
         return agreed
 
     def read_quorum(self, place: Place) -> int:

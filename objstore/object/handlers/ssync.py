@@ -35,9 +35,9 @@ from objstore.wire.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subreq
 OFFERS_PER_LOOK = 500
 """How many hash directories are listed in one go of a native thread."""
 OFFERS_AT_MOST = 1 << 22
-_FINE = {"POST": (HTTPStatus.NOT_FOUND,), "DELETE": (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)}
+_FINE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
 """Answers that are no failures: the tombstone was written though there was nothing to delete, or is not needed; there
-is nothing a POST could change."""
+is nothing a POST could change, or it has come by another way since it was offered."""
 
 Handler = Callable[[Request], Response]
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.proxy import agreed_read
 from tests.support.http import wait_until
 from tests.support.storage_nodes import STRONG, Away, StorageNodes
 
@@ -109,15 +110,49 @@ def test_a_write_without_an_answer_never_shows_after_the_next_one(nodes, unanswe
     assert several(nodes.proxy()) == {(200, b"c")}
 
 
-def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries):
+def test_what_was_replaced_before_it_was_brought_is_not_answered(nodes, unanswered, primaries):
+    stop(nodes, primaries[1])
+    proxy, written = nodes.proxy(), []
+
+    def writes(kind, node, environ):
+        if environ["REQUEST_METHOD"] == "SPREAD" and not written:
+            written.append(proxy.put(PATH, body=b"c").status)
+        return False
+
+    nodes.refuses = writes
+    assert (proxy.get(PATH).body, written) == (b"c", [201])
+
+
+@pytest.fixture
+def three_differ(nodes, proxy, primaries):
     first, second, third = primaries
     proxy.put(PATH, body=b"old")
     with Away(nodes, first), Away(nodes, third):
         proxy.put(PATH, body=b"never acknowledged")
     with Away(nodes, first), Away(nodes, second):
         proxy.put(PATH, body=b"nor this")
+
+
+@pytest.mark.parametrize(("under_way_s", "status"), [(600.0, 503), (0.0, 200)])
+def test_where_nothing_can_be_brought_only_what_is_old_is_answered_by_one_copy(
+    nodes, proxy, three_differ, monkeypatch, under_way_s, status
+):
+    monkeypatch.setattr(agreed_read, "_UNDER_WAY_S", under_way_s)
+    nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "SSYNC"
+    answer = proxy.get(PATH)
+    assert (answer.status, answer.body == b"never acknowledged") == (status, status == 200)
+
+
+def test_when_levelling_has_been_tried_often_enough_what_a_majority_has_reached_is_answered(
+    proxy, three_differ, monkeypatch
+):
+    monkeypatch.setattr(agreed_read, "_LEVELLINGS", 0)
+    assert proxy.get(PATH).body == b"never acknowledged"
+
+
+def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries, three_differ):
     assert several(proxy, times=1) == {(200, b"nor this")}
-    nodes.unplug(third)
+    nodes.unplug(primaries[2])
     assert several(proxy) == {(200, b"nor this")}
 
 
@@ -129,14 +164,15 @@ def test_what_nobody_has_is_not_found(proxy):
     ]
 
 
-def test_what_handoffs_alone_have_is_found(nodes, proxy, primaries):
-    for number in primaries:
-        stop(nodes, number)
-    available = nodes.proxy(consistency="available")
-    available.put(PATH, body=b"a")
-    for number in primaries:
-        nodes.start(number)
+@pytest.mark.parametrize("is_recent", [True, False])
+def test_what_handoffs_alone_have_is_found(nodes, proxy, primaries, monkeypatch, is_recent):
+    monkeypatch.setattr(agreed_read, "_UNDER_WAY_S", 600.0 * is_recent)
+    nodes.refuses = lambda kind, node, environ: kind == "object" and node in primaries
+    nodes.proxy(consistency="available").put(PATH, body=b"a")
+    nodes.refuses = lambda kind, node, environ: False
     assert nodes.proxy().get(PATH).body == b"a"
+    stop(nodes, ({0, 1, 2, 3} - set(primaries)).pop())
+    assert nodes.proxy().get(PATH).status == (200 if is_recent else 404)
 
 
 @pytest.mark.parametrize(
