@@ -30,6 +30,7 @@ from objstore.object.late_writes import LateWrites
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.update import ContainerUpdates, Delivery
+from objstore.object.withdrawals import Withdrawals
 from objstore.peers.exchange import Caller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.replicate import ReplicateCalls
@@ -95,7 +96,7 @@ def build(
     # With threads of its own: while a disk is filled again, clients' reads do not stand in line behind its hashing.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk))
     read = ReadHandler(context)
-    late = LateWrites(context)
+    late, withdrawals = LateWrites(context), Withdrawals(context)
     places = PartitionPlaces(Devices(settings.devices, settings.mount_check), GreenFs())
     app = BackendApp(
         "object",
@@ -104,14 +105,14 @@ def build(
             "REPLICATE": ReplicateHandler(
                 replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, late.of_copies(_writes(replication))),
+            "SSYNC": SsyncHandler(replication, places, withdrawals.of_copies(late.of_copies(_writes(replication)))),
         },
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
             TIMES: TimesHandler(context),
-            PROMISE: PromiseHandler(context),
-            SPREAD: SpreadHandler(context, places, _sender(settings)),
+            PROMISE: PromiseHandler(context, withdrawals),
+            SPREAD: SpreadHandler(context, places, _sender(settings), withdrawals),
         },
         replication_server=settings.replication_server,
         logger=context.logger,

@@ -2,8 +2,7 @@
 
 A proxy dates a write again when a majority refuses it (proxy/timestamps.py). But one that a majority has had, by
 whatever way, may have been read: dated again, it would come back after what has replaced it. So a server remembers what
-it was brought, and answers the late request for it as if it had done that itself. The memory is shared by the server's
-workers, and need not outlast a request: a write is forgotten when another takes its place in the table.
+it was brought, and answers the late request for it as if it had done that itself.
 
 A write that was replaced is listed by the row of what is there now. That one may not be acknowledged yet, and its row
 on no majority: so it is sent for the late write, too (proxy/listed.py).
@@ -11,8 +10,6 @@ on no majority: so it is sent for the late write, too (proxy/listed.py).
 
 from __future__ import annotations
 
-import hashlib
-import mmap
 from collections.abc import Mapping
 
 from objstore.core.errors import Conflict
@@ -24,6 +21,7 @@ from objstore.http.request import Request
 from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus, is_success
 from objstore.object.context import ObjectContext
+from objstore.object.notes import Notes, key
 from objstore.object.update import MoreHeaders, Report, container_replicas
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire import update_targets
@@ -33,8 +31,6 @@ from objstore.wire.promise import Order
 from objstore.wire.times import timestamp_in
 from objstore.wire.update_targets import AGAIN, LISTED
 
-_SLOTS = 1 << 14
-_KEY_BYTES = 8
 _DONE = {"PUT": HTTPStatus.CREATED, "POST": HTTPStatus.ACCEPTED, "DELETE": HTTPStatus.NO_CONTENT}
 _REPLACED = frozenset({HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND})
 
@@ -44,7 +40,7 @@ class LateWrites:
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._keys = memoryview(mmap.mmap(-1, _SLOTS * _KEY_BYTES)).cast("Q")
+        self._notes = Notes()
 
     def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
         """For what other copies bring; by method."""
@@ -58,11 +54,8 @@ class LateWrites:
     def _remembering(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:
             response = handler(request)
-            # A tombstone is stored where there was nothing, too.
-            is_stored = is_success(response.status) or response.headers.get(CHANGED) == request.timestamp().internal
-            if is_stored and response.status != HTTPStatus.CONFLICT and LATER not in response.headers:
-                key = self._key(request)
-                self._keys[key % _SLOTS] = key
+            if is_stored(request, response) and LATER not in response.headers:
+                self._notes[self._key(request)] = 1
             return response
 
         return handle
@@ -79,7 +72,7 @@ class LateWrites:
 
     def _late(self, request: Request, refusal: Response) -> Response:
         is_last = Order.of(request.header) is Order.LAST
-        was_brought = is_last and (key := self._key(request)) == self._keys[key % _SLOTS]
+        was_brought = is_last and self._notes[self._key(request)]
         if not (was_brought or (is_last and _is_deleted_later(request, refusal)) or is_true(request.header(AGAIN))):
             return refusal
         rows = {LISTED: refusal.headers[LISTED]} if LISTED in refusal.headers else self._report(request)
@@ -105,8 +98,13 @@ class LateWrites:
         """With the ETag: two proxies may have given one date to different bodies."""
         _, address = self._context.locate(request)
         etag = (request.header("etag") or "").strip('"') if request.method == "PUT" else ""
-        write = (address.device, address.policy_index, address.hash_hex, request.method, request.timestamp().internal)
-        return int.from_bytes(hashlib.blake2b(ascii((write, etag)).encode(), digest_size=_KEY_BYTES).digest())
+        return key(address, request.timestamp(), request.method, etag)
+
+
+def is_stored(request: Request, response: Response) -> bool:
+    """Whether a write with this answer is on the disk. A tombstone is stored where there was nothing, too."""
+    is_own = response.headers.get(CHANGED) == request.timestamp().internal
+    return is_success(response.status) or (is_own and response.status != HTTPStatus.CONFLICT)
 
 
 def _is_deleted_later(request: Request, refusal: Response) -> bool:

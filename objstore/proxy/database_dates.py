@@ -21,7 +21,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.primary_calls import PrimaryCalls
 from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services, uses_replication
-from objstore.proxy.timestamps import after, dated
+from objstore.proxy.timestamps import after, dated, timestamp_of
 from objstore.proxy.voters import Voters
 from objstore.proxy.write import Write
 from objstore.runtime import green
@@ -41,10 +41,8 @@ class Date(NamedTuple):
 
 def date_of(services: Services, request: Request, place: Place) -> Date | None:
     """Of a client's change; None where no majority answers, and it could not be acknowledged. Raises BadRequest."""
-    if request.header("x-timestamp") is not None:
-        return Date(request.timestamp())  # An internal client dictates it.
-    if not services.settings.is_strong:
-        return Date(services.clock.now())
+    if request.header("x-timestamp") is not None or not services.settings.is_strong:
+        return Date(timestamp_of(request, services.clock))
     question = BackendRequest(TIMES, place.path, trace_headers(request.environ))
     calls = services.primary_calls(place, question, uses_replication(request.environ))
     try:

@@ -19,10 +19,11 @@ from objstore.proxy.compare import Comparison, Turn, is_conditional
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.listed import is_brought, is_in_doubt
 from objstore.proxy.promises import Outcome, Promises
-from objstore.proxy.quorum import quorum_size
+from objstore.proxy.quorum import is_done, quorum_size
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers, RequestPlan, Servers, deal, deal_backwards, serving, target_headers
-from objstore.proxy.timestamps import ATTEMPTS, dated, later, short_of_quorum
+from objstore.proxy.timestamps import ATTEMPTS, dated, done_by, later, short_of_quorum
+from objstore.proxy.withdrawal import is_withdrawn
 from objstore.proxy.write import Write
 from objstore.ring.model import Node, Ring
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
@@ -85,15 +86,24 @@ class Changes:
             raised = later(request, stamp, written.votes, self._services.clock.now())
             if raised is None:
                 return stamp, written
-            lacking = short_of_quorum(written, request.method)
-            if not lacking:
+            if not short_of_quorum(written, request.method):
                 # A majority has it. What it met may never have been answered, and must not show afterwards.
                 again = self.if_unchanged(change, stamp, raised, write)
                 return (raised, again) if again is not None and is_success(again.status) else (stamp, written)
-            if lacking <= sum(node.index is not None for node in written.replicas.unanswered):
-                return failure(HTTPStatus.SERVICE_UNAVAILABLE)  # With those who are silent a majority may have it.
+            if not self.is_withdrawn(change, stamp, written):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             stamp = raised
         return stamp, write(Turn(stamp, Order.LAST))
+
+    def is_withdrawn(self, change: Change, stamp: Timestamp, written: Write) -> bool:
+        """Whether nobody has found the write with this date, or will soon (withdrawal.py)."""
+        method, unanswered = change.request.method, written.replicas.unanswered
+        if not unanswered and not any(is_done(method, reply.status) for reply in written.replies):
+            return True
+        holders = {reply.device for reply in done_by(written, method)}
+        holders |= {node.id for node in unanswered if node.index is not None}
+        headers, replicated = self.headers(change), change.is_replicated
+        return is_withdrawn(self._services, change.place, headers, stamp, holders, use_replication=replicated)
 
     def if_unchanged(
         self, change: Change, seen: Timestamp, stamp: Timestamp, write: Callable[[Turn], Write]

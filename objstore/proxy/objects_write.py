@@ -117,6 +117,8 @@ class ObjectWrites:
         """The answer to a POST that some have done. Where they have missed the DELETE it would show on the next body,
         if a clock that is behind dates that before it; so the DELETE gets a date after it. Never over a body that is
         not known to be deleted: one that is later, or has only expired and may be opened still."""
+        if change.is_strictly_ordered and not self._changes.is_withdrawn(change, stamp, write):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
         deleted = max(timestamp_in(headers, CHANGED) for headers in absent)
         bodies = [timestamp_in(reply.headers, WRITTEN) for reply in write.replies if is_success(reply.status)]

@@ -72,8 +72,13 @@ def later(request: Request, stamp: Timestamp, replies: Iterable[WriteReply], now
 
 def short_of_quorum(written: Write, method: str) -> int:
     """How many more primaries with a vote would have to have done a write, with nothing later there."""
+    return max(0, written.quorum.quorum - len(done_by(written, method)))
+
+
+def done_by(written: Write, method: str) -> list[WriteReply]:
+    """The answers of primaries with a vote that have done a write, with nothing later there."""
     done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
-    return max(0, written.quorum.quorum - sum(not _met(reply).is_set() for reply in done))
+    return [reply for reply in done if not _met(reply).is_set()]
 
 
 def after(newest: Timestamp, now: Timestamp) -> Timestamp:

@@ -60,13 +60,14 @@ class WriteTimes:
 
 
 class WriteReply(NamedTuple):
-    """A node's answer, body read."""
+    """A node's answer, body read. device: its id."""
 
     slot: int
     status: int
     headers: dict[str, str]
     body: bytes
     is_primary: bool = True
+    device: int = -1
 
 
 class Write:
@@ -240,7 +241,7 @@ class Write:
         if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             return replicas.refused(exchange, head.status)
         is_primary = exchange.node.index is not None
-        self.replies.append(WriteReply(slot, head.status, head.headers, body, is_primary))
+        self.replies.append(WriteReply(slot, head.status, head.headers, body, is_primary, exchange.node.id))
         if head.status == HTTPStatus.CONFLICT and is_primary and self._can_be_dated_again:
             replicas.spare_doubtful()
         is_stored = is_success(head.status)

@@ -30,6 +30,15 @@ later, as a body does below a later POST:
     409  X-Backend-Timestamp                              something later is there, or was promised
     2xx                                                   stored; or another copy had brought it (object/late_writes.py)
     202  X-Backend-Data-Timestamp                         a POST, also one that was promised: the body that it is about
+
+Before such a write is dated again it is withdrawn, by a PROMISE with its X-Timestamp, that header and
+X-Objstore-Withdrawn. For a few seconds the server then neither takes it from another copy nor gives it to one
+(object/withdrawals.py):
+
+    X-Objstore-To: 3,17,5                                 ids of the primaries
+
+    204  X-Objstore-To: 17                                those of them to whom a SPREAD has given it
+         X-Objstore-Brought: yes                          another copy has brought it here, or is doing so
 """
 
 from __future__ import annotations
@@ -43,13 +52,14 @@ from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.request import POLICY_INDEX, TRANSACTION
-from objstore.wire.times import Times, timestamp_in
+from objstore.wire.times import TO, Times, devices_in, timestamp_in
 
 PROMISE = "PROMISE"
 PROMISED = "x-backend-objstore-promised"
 _LAST = "x-backend-objstore-last"
 _WITHDRAWN = "x-objstore-withdrawn"
 _UNKEPT = "x-objstore-unkept"
+_BROUGHT = "x-objstore-brought"
 _HELD = "+"
 _PLAIN = frozenset({"Host", title(POLICY_INDEX), title(TRANSACTION)})
 
@@ -91,6 +101,21 @@ class Unkept(NamedTuple):
         return self.stamp > copy.data and self.stamp != copy.touched
 
 
+class Passage(NamedTuple):
+    """What a server knows of the way of a write among the copies. given: ids of devices."""
+
+    was_brought: bool = False
+    given: frozenset[int] = frozenset()
+
+    @classmethod
+    def of(cls, headers: Mapping[str, str]) -> Passage:
+        """Of an answer."""
+        return cls(is_true(headers.get(_BROUGHT)), frozenset(devices_in(headers.get(TO))))
+
+    def headers(self) -> dict[str, str]:
+        return {TO: ",".join(map(str, sorted(self.given))), **({_BROUGHT: "yes"} if self.was_brought else {})}
+
+
 def unkept_headers(unkept: Iterable[Unkept]) -> dict[str, str]:
     text = " ".join(each.stamp.internal + _HELD * each.is_held for each in unkept)
     return {_UNKEPT: text} if text else {}
@@ -110,6 +135,11 @@ def question(stamp: Timestamp, seen: Times) -> Sequence[tuple[str, str]]:
 
 def withdrawal(stamp: Timestamp) -> Sequence[tuple[str, str]]:
     return [("X-Timestamp", stamp.internal), (title(_WITHDRAWN), "yes")]
+
+
+def withdrawal_of_write(stamp: Timestamp, primaries: Iterable[int]) -> Sequence[tuple[str, str]]:
+    """Of one that came without a promise."""
+    return [*withdrawal(stamp), *Order.LAST.headers, (title(TO), ",".join(map(str, primaries)))]
 
 
 def is_withdrawn(header: Header) -> bool:

@@ -11,10 +11,12 @@ from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.times import how_new
+from objstore.object.withdrawals import Withdrawals
 from objstore.runtime import green
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.promises import HELD_S
-from objstore.wire.promise import is_withdrawn, seen_in, unkept_headers
+from objstore.wire.promise import Order, is_withdrawn, seen_in, unkept_headers
+from objstore.wire.times import TO, devices_in
 
 T = TypeVar("T")
 _LOOK_S = 0.05
@@ -36,8 +38,9 @@ def when_unpromised(write: Callable[[], T], waits_for: Callable[[Promised], bool
 class PromiseHandler:
     """handler(request) → Response."""
 
-    def __init__(self, context: ObjectContext) -> None:
+    def __init__(self, context: ObjectContext, withdrawals: Withdrawals) -> None:
         self._context = context
+        self._withdrawals = withdrawals
 
     def __call__(self, request: Request) -> Response:
         """Raises Conflict, BadRequest, UnknownPolicy, DeviceUnavailable."""
@@ -46,7 +49,9 @@ class PromiseHandler:
         if request.header("x-timestamp") is None:
             return self._survey(address)
         stamp, own = request.timestamp(), context.vote(address) | context.primaries(address)
-        if is_withdrawn(request.header):
+        if is_withdrawn(request.header) and Order.of(request.header) is Order.LAST:
+            own |= self._withdrawals.withdraw(address, stamp, devices_in(request.header(TO))).headers()
+        elif is_withdrawn(request.header):
             context.threads.run_short(address.device, context.engine.withdraw, address, stamp)
         else:
             context.threads.run_short(address.device, context.engine.promise, address, stamp, *seen_in(request.header))

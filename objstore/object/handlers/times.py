@@ -13,6 +13,7 @@ from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.device_source import DeviceSource
+from objstore.object.withdrawals import Withdrawals
 from objstore.replication.in_band import InBandSender, Subject
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.partitions import PartitionPlaces
@@ -62,10 +63,13 @@ def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
 class SpreadHandler:
     """handler(request) → Response."""
 
-    def __init__(self, context: ObjectContext, places: PartitionPlaces, sender: InBandSender) -> None:
+    def __init__(
+        self, context: ObjectContext, places: PartitionPlaces, sender: InBandSender, withdrawals: Withdrawals
+    ) -> None:
         self._context = context
         self._places = places
         self._sender = sender
+        self._withdrawals = withdrawals
 
     def __call__(self, request: Request) -> Response:
         """Raises BadRequest, UnknownPolicy, DeviceUnavailable."""
@@ -84,7 +88,8 @@ class SpreadHandler:
             )
             replica = Replica(address.hash_hex, times, live.names)
             for node in context.placement.nodes(address.policy_index, targets):
-                outcome = self._sender.synchronise(node, subject, [replica], source, is_urgent=True)
+                giving = self._withdrawals.giving(source, address, node.id)
+                outcome = self._sender.synchronise(node, subject, [replica], giving, is_urgent=True)
                 if outcome.failure is None:
                     level.append(str(node.id))
                 else:

@@ -9,6 +9,7 @@ import pytest
 
 from objstore.core.timestamp import Timestamp
 from objstore.http.request import Request
+from objstore.object import withdrawals
 from objstore.proxy import timestamps
 from objstore.proxy.timestamps import dated, later
 from objstore.proxy.write import WriteReply
@@ -190,6 +191,20 @@ class Strong:
         self.nodes.seen.clear()
         return lambda: {environ["HTTP_X_TIMESTAMP"] for environ in self.nodes.asked("object", method)}
 
+    def hold(self, is_held, refuses=lambda node, method: False):
+        """Requests to object servers wait until the future is set; (the future, the nodes where one waits)."""
+        go_on, waiting = green.Future(), []
+        self.proxy = self.nodes.proxy()  # Questions on a connection that is open already would not be refused.
+
+        def waits(kind, node, environ):
+            if kind == "object" and is_held(environ):
+                waiting.append(node)
+                go_on.wait()
+            return kind == "object" and refuses(node, environ["REQUEST_METHOD"])
+
+        self.nodes.refuses = waits
+        return go_on, waiting
+
     def found(self):
         answer = self.proxy.get(PATH)
         return answer.status == 200 and (answer.body, answer.headers.get("x-object-meta-colour"))
@@ -244,6 +259,70 @@ def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come
     go_on.set()
     assert writing.join().status in (201, 202, 204)
     assert strong.found() == (b"newer", None)
+
+
+@pytest.fixture
+def below_a_post(strong):
+    """The slow proxy's next write is stored by the first primary alone: the others have a later POST."""
+    strong.proxy.put(PATH, body=b"old")
+    with Away(strong.nodes, strong.primaries[0]):
+        strong.proxy.post(PATH, {"X-Object-Meta-Colour": "blue"})
+    stamp = Timestamp(Timestamp.parse(strong.proxy.head(PATH).headers["x-timestamp"]).ticks - 1)
+    strong.slow.app._services.clock.now = lambda: stamp
+    return stamp
+
+
+READS = ("GET", "HEAD", "TIMES")
+
+
+def is_withdrawal(environ):
+    return "HTTP_X_OBJSTORE_WITHDRAWN" in environ
+
+
+@pytest.mark.parametrize("says", ["who was brought it", "who has given it"])
+def test_a_write_that_a_read_has_brought_to_who_refused_it_is_not_dated_again(strong, below_a_post, says):
+    holder, brought, third = strong.primaries
+    mute = holder if says == "who was brought it" else brought
+    go_on, waiting = strong.hold(
+        is_withdrawal, lambda node, method: (node == third and method in READS) or (node, method) == (mute, "PROMISE")
+    )
+    writing = green.spawn(strong.slow.put, PATH, body=b"new")
+    eventually(lambda: len(waiting) == 3, "it is withdrawn")
+    assert strong.found() == (b"new", "blue")
+    assert strong.proxy.put(PATH, body=b"newer").status == 201
+    go_on.set()
+    assert (writing.join().status, strong.found()) == (503, (b"newer", None))
+
+
+def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, below_a_post, monkeypatch):
+    monkeypatch.setattr(withdrawals, "WITHDRAWN_S", 600.0)
+    go_on, waiting = strong.hold(
+        lambda environ: environ["REQUEST_METHOD"] == "PUT" and environ["HTTP_X_TIMESTAMP"] != below_a_post.internal,
+        lambda node, method: node == strong.primaries[2] and method in (*READS, "PROMISE"),
+    )
+    writing = green.spawn(strong.slow.put, PATH, body=b"new")
+    eventually(lambda: len(waiting) == 3, "it is dated again")
+    strong.nodes.seen.clear()
+    reading = green.spawn(strong.found)
+    eventually(lambda: strong.nodes.asked("object", "SSYNC"), "the read has it brought")
+    go_on.set()
+    assert (writing.join().status, reading.join()) == (201, (b"new", None))
+
+
+def test_a_post_that_was_read_is_not_answered_with_404(strong):
+    """Two copies lacked the object when the POST came; a read has brought both, and then it was deleted."""
+    _, second, third = strong.primaries
+    with Away(strong.nodes, second), Away(strong.nodes, third):
+        strong.proxy.put(PATH, body=b"old")
+    go_on, waiting = strong.hold(
+        lambda environ: environ["REQUEST_METHOD"] == "HEAD", lambda node, method: node == third and method in READS
+    )
+    writing = green.spawn(strong.proxy.post, PATH, {"X-Object-Meta-Colour": "blue"})
+    eventually(lambda: waiting, "its proxy looks whether the object is gone")
+    assert strong.found() == (b"old", "blue")
+    assert strong.proxy.delete(PATH).status == 204
+    go_on.set()
+    assert writing.join().status == 503
 
 
 def test_a_write_is_not_dated_again_while_a_silent_copy_may_make_its_majority(strong):

@@ -1,0 +1,66 @@
+"""Withdrawal: whether a write that has met something later may be dated again (wire/promise.py).
+
+It may not where a majority has had it: a reader may have found it, and would find it again after what has replaced it.
+Answers to the write do not settle that, because a read brings what one primary has to others. So the primaries are told
+to pass it on no more, and say where it has got to. Of three, with `stored`, `refused` and `silent` as their answers:
+
+    refused  refused  refused     nobody is asked, unless a handoff has it, whose replicator may bring it
+    stored   stored   refused     a majority has it, and so it may be with one that is silent: nobody is asked
+    stored   refused  refused     two of them have to say that it went no further
+    stored   refused  not asked   the first two: one was not brought it, and the other has not given it to the third
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence, Set
+
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.quorum import majority
+from objstore.proxy.services import Place, Services
+from objstore.wire.promise import PROMISE, Passage, plain_headers, withdrawal_of_write
+
+
+def reach(primaries: Set[int], holders: Set[int], answers: Mapping[int, Passage]) -> Set[int]:
+    """Who may have a write, or get it yet; ids of devices. holders: who has stored it for its proxy, or may have.
+    answers: to its withdrawal."""
+    silent = primaries - answers.keys()
+    brought = {device for device, passage in answers.items() if passage.was_brought}
+    if brought or holders & silent:
+        return holders | brought | silent  # Nobody has said where else it went from there.
+    return holders | {device for passage in answers.values() for device in passage.given & silent}
+
+
+def is_withdrawn(
+    services: Services,
+    place: Place,
+    headers: Sequence[tuple[str, str]],
+    stamp: Timestamp,
+    holders: Set[int],
+    *,
+    use_replication: bool,
+) -> bool:
+    """Whether no majority has had the write, or will. headers: of any request about the object. holders: see reach."""
+    primaries, needed = {node.id for node in place.primaries}, majority(len(place.primaries))
+    if len(holders) >= needed:
+        return False
+    asked = [*plain_headers(headers), *withdrawal_of_write(stamp, sorted(primaries))]
+    calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, asked), use_replication)
+    answers: dict[int, Passage] = {}
+    try:
+        while calls.ask_next(calls.request):
+            pass
+        while calls.active:
+            for exchange in filter(calls.is_answered, calls.wait()):
+                head = exchange.head
+                assert head is not None
+                calls.let_go(exchange)
+                # Who does not know the question brings nothing to others for a read, either.
+                if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
+                    answers[exchange.node.id] = Passage.of(head.headers)
+            if len(answers) >= needed > len(reach(primaries, holders, answers)):
+                return True
+        return False
+    finally:
+        calls.close()
