@@ -134,6 +134,13 @@ def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults, see
     passes("--mix", "churn", "--seeds", seeds, "--faults", faults, "--jobs", "2")
 
 
+@pytest.mark.parametrize(
+    ("faults", "seeds"), [("busy", "1..3"), pytest.param("busy,clocks", "1..40", marks=pytest.mark.long)]
+)
+def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice(faults, seeds):
+    passes("--mix", "race", "--seeds", seeds, "--faults", faults, "--jobs", "2")
+
+
 @pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_in_many_more_runs():
     passes("--mix", "reads", "--seeds", "9..60", "--faults", "killed,clocks", "--jobs", "2")

@@ -92,6 +92,7 @@ def test_what_is_here_and_newer_stays_and_is_no_failure(node):
     say(node, put(b"newer", LATER))
     assert say(node, put(b"older", AT)).body.decode().endswith(DONE)
     assert say(node, request("DELETE", AT)).body.decode().endswith(DONE)
+    assert say(node, request("POST", AT, X_Object_Meta_Old="1")).body.decode().endswith(DONE)
     assert names(node) == [f"{LATER}.data"]
 
 
