@@ -39,7 +39,7 @@ def merged(current: Metadata, updates: Mapping[str, list[str]]) -> Metadata:
     """current with every entry of updates that is newer."""
     result = dict(current)
     for name, (value, timestamp) in updates.items():
-        if name not in result or timestamp > result[name][1]:
+        if name not in result or _rank(value, timestamp) > _rank(*result[name]):
             result[name] = [value, timestamp]
     return result
 
@@ -82,6 +82,12 @@ def check_limits(metadata: Metadata, prefix: str, limits: Limits) -> None:
         raise BadRequest(f"Too many metadata items; max {limits.max_meta_count}")
     if size_bytes > limits.max_meta_overall_size:
         raise BadRequest(f"Total metadata too large; max {limits.max_meta_overall_size}")
+
+
+def _rank(value: str, timestamp: str) -> tuple[str, bool, str]:
+    """Two proxies may choose one date. Every replica then keeps the same, whichever came first: a removal, or else the
+    greater value."""
+    return timestamp, value == "", value
 
 
 def _entry(entry: object) -> list[str]:

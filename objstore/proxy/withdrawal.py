@@ -2,7 +2,7 @@
 
 It may not where a majority has had it: a reader may have found it, and would find it again after what has replaced it.
 Answers to the write do not settle that, because a read brings what one primary has to others. So the primaries are told
-to pass it on no more, and say where it has got to. Of three, with `stored`, `refused` and `silent` as their answers:
+to pass it on no more, and say where it has got to. By the answers of three:
 
     refused  refused  refused     nobody is asked, unless a handoff has it, whose replicator may bring it
     stored   stored   refused     a majority has it, and so it may be with one that is silent: nobody is asked

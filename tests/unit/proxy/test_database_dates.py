@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.peers.exchange import BackendRequest, wait_for_some
 from objstore.replication import db_level
 from objstore.runtime import green
 from tests.support.storage_nodes import Away, eventually
@@ -120,3 +121,22 @@ def test_with_servers_that_do_not_say_a_change_is_dated_again(strong_nodes, prox
     assert len(dates(strong_nodes, "container", "POST")) == 2
     assert proxy.head(CONTAINER).headers[COLOUR] == "red"
     assert [slow.delete(CONTAINER).status, proxy.head(CONTAINER).status] == [204, 404]
+
+
+@pytest.mark.parametrize(("colours", "kept"), [(("green", "red"), "red"), (("red", ""), None)])
+@pytest.mark.parametrize(("kind", "path"), [("container", CONTAINER), ("account", ACCOUNT)])
+def test_of_two_changes_with_one_date_all_replicas_keep_the_same(strong_nodes, proxy, kind, path, colours, kept):
+    services, name = proxy.app._services, f"x-{kind}-meta-colour"
+    place = services.container_place("AUTH_a", "c") if kind == "container" else services.account_place("AUTH_a")
+    stamp = services.clock.now().internal
+    for node, colour in zip(place.primaries, (*colours, colours[0]), strict=True):
+        headers = [("Host", "x"), ("X-Timestamp", stamp), (name, colour), ("Content-Length", "0")]
+        exchange = services.caller.start(node, BackendRequest("POST", place.path, headers))
+        wait_for_some([exchange], green.monotonic() + 20)
+        assert exchange.head.status == 204
+        exchange.discard()
+    for away in place.primaries:
+        strong_nodes.refuses = lambda asked, number, environ, away=away.id: (asked, number) == (kind, away)
+        strong_nodes.proxy().head(path)
+    strong_nodes.refuses = lambda *_: False
+    assert {strong_nodes.proxy().head(path).headers.get(name) for _ in range(12)} == {kept}
