@@ -52,7 +52,7 @@ class ContainerDeletions:
         return answer
 
     def _delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
-        refused = _refusal(self._infos.container_with_rows(request.environ, account, container))
+        refused = _refusal(self._look(request, account, container))
         if refused is not None:
             return refused
         closed = self._close(request, account, container)
@@ -119,7 +119,7 @@ class ContainerDeletions:
                 return write_answer(write)
             # Dated before it is looked at: what the look misses is later, and is not deleted with it.
             date = self._writes.date(request, account, container)
-            info = self._infos.container_with_rows(request.environ, account, container)
+            info = self._look(request, account, container)
             if (refused := _refusal(info)) is not None:
                 return refused
             if date is None or green.monotonic() > give_up_s:
@@ -127,6 +127,14 @@ class ContainerDeletions:
             if info.is_closed:  # Else another one who deleted it has opened it, or it was made anew since.
                 return info, date
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _look(self, request: Request, account: str, container: str) -> ContainerInfo:
+        """With its rows. One that is deleted already, and there for what is being taken back, is waited for."""
+        info = self._infos.container_with_rows(request.environ, account, container)
+        if not (info.exists and info.was_deleted):
+            return info
+        info = self._infos.container(request.environ, account, container, fresh=True)
+        return self._infos.container_with_rows(request.environ, account, container) if info.exists else info
 
     def _open(self, request: Request, account: str, container: str) -> None:
         """Where that does not reach enough servers, the next who waits does it again."""

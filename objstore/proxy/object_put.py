@@ -69,7 +69,10 @@ class ObjectPuts:
         else:
             framing, sent = ("Transfer-Encoding", "chunked"), b"0\r\n\r\n"
 
+        stamps: list[Timestamp] = []
+
         def store(turn: Turn) -> Write:
+            stamps.append(turn.stamp)
             headers = self._changes.headers(change, turn)
             if footers:
                 headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
@@ -83,7 +86,11 @@ class ObjectPuts:
             )
 
         written = self._changes.carry_out(change, comparison, store)
-        return written if isinstance(written, Response) else self._stored(change, *written, etag)
+        if not isinstance(written, Response):
+            return self._stored(change, *written, etag)
+        if stamps:
+            self._doubt(change, max(stamps))
+        return written
 
     def _put_large(self, change: Change, length: int | None) -> Response:
         comparison = self._changes.comparison(change)
@@ -119,6 +126,7 @@ class ObjectPuts:
         if turn.is_promised and status in TOO_LATE:
             # The body is gone: only the client can send it again.
             is_stored = any(is_success(reply.status) for reply in upload.write.replies)
+            self._doubt(change, change.stamp)
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if is_stored else HTTPStatus.CONFLICT)
         return self._stored(change, change.stamp, upload.write, etag)
 
@@ -148,18 +156,23 @@ class ObjectPuts:
         status = write.status
         if status == HTTPStatus.CREATED:
             is_listed = self._changes.is_listed(change, stamp, write, etag)
-            account, container, _ = change.names
-            doubt = self._deletions.doubt(change.request, account, container)
-            if doubt == HTTPStatus.NOT_FOUND:
-                self._take_back(change._replace(stamp=Timestamp(stamp.ticks + 1)))
+            doubt = self._doubt(change, stamp)
             if doubt is not None or not is_listed:
                 return failure(doubt or HTTPStatus.SERVICE_UNAVAILABLE)
+        elif write.stored or write.replicas.unanswered:
+            self._doubt(change, stamp)
         return _put_answer(status, etag, stamp)
 
-    def _take_back(self, change: Change) -> None:
-        """Delete what was put into a container that is gone, but nothing later."""
-        plan = self._changes.plan(change, [*self._changes.headers(change), NO_BODY], method="DELETE")
-        self._services.delete(change.place, plan, use_replication=change.is_replicated)
+    def _doubt(self, change: Change, stamp: Timestamp) -> int | None:
+        """As ContainerDeletions.doubt. What was put into a container that is gone is deleted, but nothing later. So is
+        a PUT that has failed: the row of one copy would bring the container back."""
+        account, container, _ = change.names
+        doubt = self._deletions.doubt(change.request, account, container)
+        if doubt == HTTPStatus.NOT_FOUND:
+            change = change._replace(stamp=Timestamp(stamp.ticks + 1))
+            plan = self._changes.plan(change, [*self._changes.headers(change), NO_BODY], method="DELETE")
+            self._services.delete(change.place, plan, use_replication=change.is_replicated)
+        return doubt
 
 
 def _footers(request: Request, etag: str) -> Mapping[str, str]:

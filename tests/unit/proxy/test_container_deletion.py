@@ -145,6 +145,29 @@ def test_a_put_that_ends_too_late_is_taken_back(strong_nodes, machines, at_look)
     assert [first.get(CONTAINER).status, second.get(CONTAINER).status] == [404, 404]
 
 
+@pytest.mark.parametrize("headers", [{}, {"If-None-Match": "*"}], ids=["plain", "conditional"])
+def test_a_put_that_ends_too_late_and_fails_is_taken_back(strong_nodes, machines, headers):
+    first, second = machines
+    lone = first.app._services.object_place(0, "AUTH_a", "c", "o").primaries[0].id
+    waiting, go_on = [], green.Future()
+
+    def waits(kind, node, environ):
+        if (kind, environ["REQUEST_METHOD"]) != ("object", "PUT"):
+            return False
+        if node == lone:
+            waiting.append(node)
+            go_on.wait()
+        return node != lone
+
+    strong_nodes.refuses = waits
+    putting = green.spawn(second.put, f"{CONTAINER}/o", headers, body=b"a")
+    eventually(lambda: waiting, "no server was asked")
+    assert first.delete(CONTAINER).status == 204
+    go_on.set()
+    assert putting.join().status == 503
+    assert {first.get(CONTAINER).status for _ in range(6)} == {404}
+
+
 def test_a_container_that_nobody_goes_on_to_delete_is_opened_by_the_next_who_uses_it(machines, monkeypatch):
     monkeypatch.setattr(container_deletion, "PATIENCE_S", 0.2)
     first, second = machines
@@ -161,7 +184,8 @@ def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(
     first, second = machines
     assert first.delete(CONTAINER, {"X-Timestamp": first.app._services.clock.now().internal}).status == 204
     send_row(second)
-    assert second.get(CONTAINER).status == 503  # Who has put the object may yet take it back.
+    # Who has put the object may yet take it back.
+    assert [second.get(CONTAINER).status, second.delete(CONTAINER).status] == [503, 503]
     monkeypatch.setattr(info, "_ABANDONED_S", 0.0)
     assert [row["name"] for row in json.loads(second.get(CONTAINER).body)] == ["o"]
     looked = second.app.infos.container_with_rows({}, "AUTH_a", "c")
