@@ -98,12 +98,15 @@ class Changes:
     def is_withdrawn(self, change: Change, stamp: Timestamp, written: Write) -> bool:
         """Whether nobody has found the write with this date, or will soon (withdrawal.py)."""
         method, unanswered = change.request.method, written.replicas.unanswered
-        if not unanswered and not any(is_done(method, reply.status) for reply in written.replies):
+        done = [reply for reply in written.replies if is_done(method, reply.status)]
+        if not (done or unanswered):
             return True
         holders = {reply.device for reply in done_by(written, method)}
         holders |= {node.id for node in unanswered if node.index is not None}
+        handoffs = {reply.device for reply in done if not reply.is_primary}
+        handoffs |= {node.id for node in unanswered if node.index is None}
         headers, replicated = self.headers(change), change.is_replicated
-        return is_withdrawn(self._services, change.place, headers, stamp, holders, use_replication=replicated)
+        return is_withdrawn(self._services, change.place, headers, stamp, holders, handoffs, use_replication=replicated)
 
     def if_unchanged(
         self, change: Change, seen: Timestamp, stamp: Timestamp, write: Callable[[Turn], Write]

@@ -8,6 +8,9 @@ to pass it on no more, and say where it has got to. By the answers of three:
     stored   stored   refused     a majority has it, and so it may be with one that is silent: nobody is asked
     stored   refused  refused     two of them have to say that it went no further
     stored   refused  not asked   the first two: one was not brought it, and the other has not given it to the third
+
+Whom a server names as a primary, and this proxy's ring does not, counts as one that is silent. It may have been sent
+the write as a handoff.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services
 from objstore.wire.promise import PROMISE, Passage, plain_headers, withdrawal_of_write
+from objstore.wire.times import PRIMARIES, devices_in
 
 
 def reach(primaries: Set[int], holders: Set[int], answers: Mapping[int, Passage]) -> Set[int]:
@@ -38,10 +42,13 @@ def is_withdrawn(
     headers: Sequence[tuple[str, str]],
     stamp: Timestamp,
     holders: Set[int],
+    handoffs: Set[int],
     *,
     use_replication: bool,
 ) -> bool:
-    """Whether no majority has had the write, or will. headers: of any request about the object. holders: see reach."""
+    """Whether no majority has had the write, or will. headers: of any request about the object.
+
+    holders: see reach. handoffs: those that have stored it, or may have."""
     primaries, needed = {node.id for node in place.primaries}, majority(len(place.primaries))
     if len(holders) >= needed:
         return False
@@ -59,7 +66,8 @@ def is_withdrawn(
                 # Who does not know the question brings nothing to others for a read, either.
                 if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
                     answers[exchange.node.id] = Passage.of(head.headers)
-            if len(answers) >= needed > len(reach(primaries, holders, answers)):
+                    primaries.update(devices_in(head.headers.get(PRIMARIES)))
+            if len(answers) >= needed > len(reach(primaries, holders | (handoffs & primaries), answers)):
                 return True
         return False
     finally:

@@ -37,7 +37,7 @@ X-Objstore-Withdrawn. For a few seconds the server then neither takes it from an
 
     X-Objstore-To: 3,17,5                                 ids of the primaries
 
-    204  X-Objstore-To: 17                                those of them to whom a SPREAD has given it
+    204  X-Objstore-To: 17                                those, by either ring, to whom a SPREAD has given it
          X-Objstore-Brought: yes                          another copy has brought it here, or is doing so
 """
 

@@ -16,7 +16,7 @@ from objstore.runtime import green
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.promises import HELD_S
 from objstore.wire.promise import Order, is_withdrawn, seen_in, unkept_headers
-from objstore.wire.times import TO, devices_in
+from objstore.wire.times import PRIMARIES, TO, devices_in
 
 T = TypeVar("T")
 _LOOK_S = 0.05
@@ -50,7 +50,8 @@ class PromiseHandler:
             return self._survey(address)
         stamp, own = request.timestamp(), context.vote(address) | context.primaries(address)
         if is_withdrawn(request.header) and Order.of(request.header) is Order.LAST:
-            own |= self._withdrawals.withdraw(address, stamp, devices_in(request.header(TO))).headers()
+            primaries = {*devices_in(request.header(TO)), *devices_in(own.get(PRIMARIES))}
+            own |= self._withdrawals.withdraw(address, stamp, primaries).headers()
         elif is_withdrawn(request.header):
             context.threads.run_short(address.device, context.engine.withdraw, address, stamp)
         else:

@@ -10,6 +10,7 @@ import pytest
 from objstore.core.timestamp import Timestamp
 from objstore.http.request import Request
 from objstore.object import withdrawals
+from objstore.object.context import ObjectContext
 from objstore.proxy import timestamps
 from objstore.proxy.timestamps import dated, later
 from objstore.proxy.write import WriteReply
@@ -18,6 +19,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.fs import Fs
 from objstore.runtime.several import several
 from objstore.runtime.votes import withhold
+from objstore.wire.times import naming
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import Away, StorageNodes, eventually
 
@@ -292,6 +294,18 @@ def test_a_write_that_a_read_has_brought_to_who_refused_it_is_not_dated_again(st
     assert strong.proxy.put(PATH, body=b"newer").status == 201
     go_on.set()
     assert (writing.join().status, strong.found()) == (503, (b"newer", None))
+
+
+@pytest.mark.parametrize(("is_primary", "status"), [(False, 201), (True, 503)])
+def test_a_write_is_not_dated_again_where_the_handoff_that_has_it_is_a_primary_by_a_newer_ring(
+    strong, below_a_post, monkeypatch, is_primary, status
+):
+    first, second, third = strong.primaries
+    handoff = ({0, 1, 2, 3} - {first, second, third}).pop()
+    if is_primary:
+        monkeypatch.setattr(ObjectContext, "primaries", lambda *_: naming([first, second, handoff]))
+    strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", third)
+    assert strong.slow.put(PATH, body=b"new").status == status
 
 
 def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, below_a_post, monkeypatch):
