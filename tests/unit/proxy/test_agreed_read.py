@@ -110,9 +110,12 @@ def test_a_write_without_an_answer_never_shows_after_the_next_one(nodes, unanswe
     assert several(nodes.proxy()) == {(200, b"c")}
 
 
-def test_what_was_replaced_before_it_was_brought_is_not_answered(nodes, unanswered, primaries):
+def test_what_was_replaced_before_it_was_brought_is_not_answered(nodes, unanswered, primaries, monkeypatch):
     stop(nodes, primaries[1])
     proxy, written = nodes.proxy(), []
+    # Who has it is asked first: its body is then at hand when the copies are level.
+    place = proxy.app._services.object_place(0, "AUTH_a", "c", "o")
+    monkeypatch.setattr(type(place.order), "voting", lambda _, ring, partition: list(ring.primaries(partition)))
 
     def writes(kind, node, environ):
         if environ["REQUEST_METHOD"] == "SPREAD" and not written:

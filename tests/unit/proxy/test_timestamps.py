@@ -316,11 +316,13 @@ def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, belo
     )
     writing = green.spawn(strong.slow.put, PATH, body=b"new")
     eventually(lambda: len(waiting) == 3, "it is dated again")
-    strong.nodes.seen.clear()
+    may_give, said = withdrawals.Withdrawals.may_give, []
+    monkeypatch.setattr(withdrawals.Withdrawals, "may_give", lambda *args: said.append(may_give(*args)) or said[-1])
     reading = green.spawn(strong.found)
-    eventually(lambda: strong.nodes.asked("object", "SSYNC"), "the read has it brought")
+    eventually(lambda: said, "the read has it brought")
+    is_given = any(said)
     go_on.set()
-    assert (writing.join().status, reading.join()) == (201, (b"new", None))
+    assert (is_given, writing.join().status, reading.join()) == (False, 201, (b"new", None))
 
 
 def test_a_post_that_was_read_is_not_answered_with_404(strong):
