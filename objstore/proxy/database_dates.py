@@ -65,21 +65,15 @@ class _Answers(NamedTuple):
 def _ask_all(calls: PrimaryCalls, post_quorum_s: float) -> _Answers | None:
     """Of a majority with votes, or of all. The rest get a moment: what failed, and lies with them alone, should not
     come to show over this change."""
-    while calls.ask_next(calls.how_new):
-        pass
+    calls.ask_all(calls.how_new)
     latest, unknown, voters, until_s = [], 0, Voters(), math.inf
     while calls.active and green.monotonic() < until_s:
-        for exchange in calls.wait(until_s):
-            if calls.is_unknown(exchange):
+        for node, head in calls.wait_for_heads(until_s):
+            if LATEST in head.headers:
+                latest.append(timestamp_in(head.headers, LATEST))
+                voters.record(node, head.headers)
+            else:
                 unknown += 1
-            elif calls.is_answered(exchange):
-                assert exchange.head is not None
-                if LATEST in exchange.head.headers:
-                    latest.append(timestamp_in(exchange.head.headers, LATEST))
-                    voters.record(exchange.node, exchange.head.headers)
-                else:
-                    unknown += 1
-                calls.let_go(exchange)
         is_enough = len(voters.indexes) + unknown >= majority(len(calls.nodes))
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
     has_quorum = until_s < math.inf or len(latest) + unknown == len(calls.nodes)

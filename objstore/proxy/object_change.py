@@ -22,7 +22,7 @@ from objstore.proxy.promises import Outcome, Promises
 from objstore.proxy.quorum import is_done, quorum_size
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers, RequestPlan, Servers, deal, deal_backwards, serving, target_headers
-from objstore.proxy.timestamps import ATTEMPTS, dated, done_by, later, short_of_quorum
+from objstore.proxy.timestamps import ATTEMPTS, dated, done_by, is_done_by_quorum, later
 from objstore.proxy.withdrawal import is_withdrawn
 from objstore.proxy.write import Write
 from objstore.ring.model import Node, Ring
@@ -86,7 +86,7 @@ class Changes:
             raised = later(request, stamp, written.votes, self._services.clock.now())
             if raised is None:
                 return stamp, written
-            if not short_of_quorum(written, request.method):
+            if is_done_by_quorum(written, request.method):
                 # A majority has it. What it met may never have been answered, and must not show afterwards.
                 again = self.if_unchanged(change, stamp, raised, write)
                 return (raised, again) if again is not None and is_success(again.status) else (stamp, written)

@@ -2,7 +2,7 @@
 
 Primaries are asked in the order of a read, each once, until the caller has heard enough; then it may ask one of them
 something else. Who is silent for `concurrency_s` gets company, and has all of `answer_s` where there is nobody else to
-ask. What answers mean is the caller's (agreed_read.py, level_read.py, database_dates.py).
+ask. What answers mean is the caller's (agreed_read.py, level_read.py, database_dates.py, withdrawal.py).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from objstore.core.headers import title
-from objstore.http.client import PeerTimedOut
+from objstore.http.client import PeerTimedOut, ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
 from objstore.proxy.fault import FaultLog
@@ -80,6 +80,10 @@ class PrimaryCalls:
                 return True
         return False
 
+    def ask_all(self, request: BackendRequest) -> None:
+        while self._waiting:
+            self.ask(self._waiting.popleft(), request)
+
     def ask(self, node: Node, request: BackendRequest) -> bool:
         if request.method == TIMES and node in self._means.plain:
             request = request._replace(method="HEAD")
@@ -103,6 +107,18 @@ class PrimaryCalls:
         if not settled:
             self._go_on_without()
         return settled
+
+    def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[Node, ResponseHead]]:
+        """As wait, where no body is wanted: who has answered what, without failures and 5xx."""
+        heads = []
+        for exchange in self.wait(until_s):
+            if not self.is_unknown(exchange):
+                if not self.is_answered(exchange):
+                    continue
+                self.let_go(exchange)
+            assert exchange.head is not None
+            heads.append((exchange.node, exchange.head))
+        return heads
 
     def is_answered(self, exchange: Exchange) -> bool:
         """False for a failure or a 5xx, which the node is held to account for."""

@@ -45,8 +45,8 @@ def dated(
         raised = later(request, stamp, written.replies, clock.now())
         if raised is None:
             break
-        was_taken = written.quorum.is_strong and not short_of_quorum(written, request.method)
-        if was_taken and short_of_quorum(write(stamp), request.method):
+        was_taken = written.quorum.is_strong and is_done_by_quorum(written, request.method)
+        if was_taken and not is_done_by_quorum(write(stamp), request.method):
             break  # A majority had it, and has something later now: it was one of several at once.
         stamp = raised
         written = write(stamp)
@@ -70,9 +70,9 @@ def later(request: Request, stamp: Timestamp, replies: Iterable[WriteReply], now
     return after(newest, now)
 
 
-def short_of_quorum(written: Write, method: str) -> int:
-    """How many more primaries with a vote would have to have done a write, with nothing later there."""
-    return max(0, written.quorum.quorum - len(done_by(written, method)))
+def is_done_by_quorum(written: Write, method: str) -> bool:
+    """Whether enough primaries with a vote have done a write, with nothing later there."""
+    return len(done_by(written, method)) >= written.quorum.quorum
 
 
 def done_by(written: Write, method: str) -> list[WriteReply]:

@@ -56,16 +56,12 @@ def is_withdrawn(
     calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, asked), use_replication)
     answers: dict[int, Passage] = {}
     try:
-        while calls.ask_next(calls.request):
-            pass
+        calls.ask_all(calls.request)
         while calls.active:
-            for exchange in filter(calls.is_answered, calls.wait()):
-                head = exchange.head
-                assert head is not None
-                calls.let_go(exchange)
+            for node, head in calls.wait_for_heads():
                 # Who does not know the question brings nothing to others for a read, either.
                 if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
-                    answers[exchange.node.id] = Passage.of(head.headers)
+                    answers[node.id] = Passage.of(head.headers)
                     primaries.update(devices_in(head.headers.get(PRIMARIES)))
             if len(answers) >= needed > len(reach(primaries, holders | (handoffs & primaries), answers)):
                 return True
