@@ -23,6 +23,7 @@ from objstore.object.passes.deliver import Deliverer, Delivery
 from objstore.object.passes.unreported import UnreportedRows
 from objstore.object.update import ContainerUpdates
 from objstore.proxy import agreed_read, database_dates, quorum, timestamps, voters
+from objstore.proxy.object_change import Changes
 from objstore.proxy.quorum import WriteQuorum
 from objstore.replication import db_replicator
 from objstore.runtime.votes import Votes
@@ -198,6 +199,11 @@ def _old_rings_trusted() -> None:
     voters.PRIMARIES = "x-nothing"
 
 
+def _nothing_withdrawn() -> None:
+    """A write that has met something later is dated again, wherever it has got to."""
+    Changes.is_withdrawn = lambda *_: True  # type: ignore[method-assign]
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
@@ -209,6 +215,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "a vote for an emptied disk": _a_vote_for_an_emptied_disk,
     "a quorum less": _a_quorum_less,
     "old rings trusted": _old_rings_trusted,
+    "nothing withdrawn": _nothing_withdrawn,
     "no fsync": _no_fsync,
     "lost on the way": _lost_on_the_way,
     "early removal": _early_removal,

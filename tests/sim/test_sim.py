@@ -58,6 +58,8 @@ PROMISE_CAUGHT_BY = {
     "old rings trusted": "left-behind",
 }
 """Mutations of what makes reads miss nothing, and the faults with which clients hear of it."""
+RACE_CAUGHT_BY = {"nothing withdrawn": "busy,clocks"}
+"""The same, of those that show only where all write one object."""
 
 
 def simulate(*arguments):
@@ -69,6 +71,11 @@ def simulate(*arguments):
 def assert_noticed(mutation, mix, seeds):
     found = simulate("--mix", mix, "--mutation", mutation, "--seeds", seeds, "--failures", "1")
     assert found.returncode == 1 and ", 1 failed: " in found.stdout, found.stdout[-3_000:] + found.stderr[-3_000:]
+
+
+def assert_heard(mix, mutation, faults):
+    found = simulate("--mix", mix, "--mutation", mutation, "--faults", faults, "--seeds", "1..60", "--failures", "1")
+    assert found.returncode == 1 and "--seed" in found.stdout, found.stdout[-3_000:] + found.stderr[-3_000:]
 
 
 def passes(*arguments):
@@ -135,7 +142,7 @@ def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults, see
 
 
 @pytest.mark.parametrize(
-    ("faults", "seeds"), [("busy", "1..3"), pytest.param("busy,clocks", "1..40", marks=pytest.mark.long)]
+    ("faults", "seeds"), [("busy,clocks", "1..4"), pytest.param("busy,clocks", "5..40", marks=pytest.mark.long)]
 )
 def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice(faults, seeds):
     passes("--mix", "race", "--seeds", seeds, "--faults", faults, "--jobs", "2")
@@ -148,11 +155,12 @@ def test_no_read_misses_an_acknowledged_write_in_many_more_runs():
 
 @pytest.mark.parametrize("mutation", PROMISE_CAUGHT_BY)
 def test_clients_hear_of_it_when_the_promise_is_broken(mutation):
-    faults = PROMISE_CAUGHT_BY[mutation]
-    found = simulate(
-        "--mix", "reads", "--mutation", mutation, "--faults", faults, "--seeds", "1..60", "--failures", "1"
-    )
-    assert found.returncode == 1 and "--seed" in found.stdout, found.stdout[-3_000:] + found.stderr[-3_000:]
+    assert_heard("reads", mutation, PROMISE_CAUGHT_BY[mutation])
+
+
+@pytest.mark.parametrize("mutation", RACE_CAUGHT_BY)
+def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
+    assert_heard("race", mutation, RACE_CAUGHT_BY[mutation])
 
 
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
@@ -173,6 +181,6 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
-    caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY
+    caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY
     known = re.findall(r'^    "(.+)": _\w+,$', (ROOT / "tests/sim/mutations.py").read_text(), re.MULTILINE)
     assert sorted(known) == sorted(caught)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.object.handlers import times
 from objstore.proxy import agreed_read
 from tests.support.http import wait_until
 from tests.support.storage_nodes import STRONG, Away, StorageNodes
@@ -30,6 +31,11 @@ def primaries(proxy):
 def stop(nodes, number):
     """Its object server alone."""
     nodes.stop(number, ("object",))
+
+
+def ask_in_ring_order(proxy, monkeypatch):
+    place = proxy.app._services.object_place(0, "AUTH_a", "c", "o")
+    monkeypatch.setattr(type(place.order), "voting", lambda _, ring, partition: list(ring.primaries(partition)))
 
 
 def several(proxy, method="GET", times=12):
@@ -114,8 +120,7 @@ def test_what_was_replaced_before_it_was_brought_is_not_answered(nodes, unanswer
     stop(nodes, primaries[1])
     proxy, written = nodes.proxy(), []
     # Who has it is asked first: its body is then at hand when the copies are level.
-    place = proxy.app._services.object_place(0, "AUTH_a", "c", "o")
-    monkeypatch.setattr(type(place.order), "voting", lambda _, ring, partition: list(ring.primaries(partition)))
+    ask_in_ring_order(proxy, monkeypatch)
 
     def writes(kind, node, environ):
         if environ["REQUEST_METHOD"] == "SPREAD" and not written:
@@ -151,6 +156,18 @@ def test_when_levelling_has_been_tried_often_enough_what_a_majority_has_reached_
 ):
     monkeypatch.setattr(agreed_read, "_LEVELLINGS", 0)
     assert proxy.get(PATH).body == b"never acknowledged"
+
+
+def test_when_levelling_has_been_tried_often_enough_who_is_brought_something_is_not_asked_again(
+    nodes, unanswered, primaries, monkeypatch
+):
+    monkeypatch.setattr(agreed_read, "_LEVELLINGS", 0)
+    stop(nodes, primaries[1])
+    proxy = nodes.proxy()
+    ask_in_ring_order(proxy, monkeypatch)
+    how_new, asked = times.how_new, []
+    monkeypatch.setattr(times, "how_new", lambda *args: asked.append(args) or how_new(*args))
+    assert (proxy.get(PATH).body, len(asked)) == (b"b", 1)
 
 
 def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries, three_differ):

@@ -325,6 +325,21 @@ def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, belo
     assert (is_given, writing.join().status, reading.join()) == (False, 201, (b"new", None))
 
 
+def test_a_write_that_is_withdrawn_is_not_taken_from_who_has_not_heard_of_that(strong, below_a_post, monkeypatch):
+    monkeypatch.setattr(withdrawals, "WITHDRAWN_S", 600.0)
+    holder, _, third = strong.primaries
+    go_on, waiting = strong.hold(
+        lambda environ: environ["REQUEST_METHOD"] == "PUT" and environ["HTTP_X_TIMESTAMP"] != below_a_post.internal,
+        lambda node, method: (node == third and method in READS) or (node, method) == (holder, "PROMISE"),
+    )
+    writing = green.spawn(strong.slow.put, PATH, body=b"new")
+    eventually(lambda: len(waiting) == 3, "it is dated again")
+    meanwhile = strong.proxy.get(PATH).status, len(list(strong.nodes.directory.rglob(f"{below_a_post.internal}.data")))
+    go_on.set()
+    assert meanwhile == (503, 1)
+    assert (writing.join().status, strong.found()) == (201, (b"new", None))
+
+
 def test_a_post_that_was_read_is_not_answered_with_404(strong):
     """Two copies lacked the object when the POST came; a read has brought both, and then it was deleted."""
     _, second, third = strong.primaries
