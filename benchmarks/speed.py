@@ -1,12 +1,12 @@
 """The speed budgets: CPU per operation, rate and latency of a whole default cluster on this machine.
 
-    python -m benchmarks.speed [--only get-4k,put-64m] [--json] [--dir DIR] [--profile OUT]
+    python -m benchmarks.speed [--only get-4k,put-64m] [--before COMMIT] [--json] [--dir DIR] [--profile OUT]
 
 Starts the servers of two clusters, a strong and an available one (objstore up --no-daemons, four nodes, three replicas,
 fsync on) in a temporary directory, and loads them in turns from client processes whose CPU is not counted. Every figure
 is the median of several runs after one warm-up run of the same size. CPU is user plus system time of all server
 processes, by role. With --daemons the replicators, auditors and the like run as well, and look at everything that the
-load has just changed.
+load has just changed. With --before the other cluster is a new one of that commit, installed for this run.
 
 Wanted of the strong one, beside the other: GET and HEAD at most 1.25 times as dear, PUT and DELETE of small objects
 1.10, all else what cannot be told from noise. A page during writes, and a PUT with a condition, take at most twice as
@@ -33,7 +33,8 @@ from typing import NamedTuple, TextIO
 from benchmarks.cpu import by_role
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
 from benchmarks.shares import NATIVE, Profile
-from tests.support.cluster import Cluster, Login, like_a_newcomers
+from tests.promises import releases
+from tests.support.cluster import TODAY, Cluster, Login, like_a_newcomers
 
 CONNECTIONS = 16
 BODY_4K = bytes(range(256)) * 16
@@ -83,7 +84,7 @@ class Result(NamedTuple):
 
     bench: Bench
     strong: Figures
-    available: Figures
+    other: Figures
     ratio: float
 
 
@@ -233,7 +234,7 @@ def once(bench: Bench, site: Site, number: int) -> Figures:
 
 
 def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int) -> Result:
-    """The same bench on the strong and the available site, after a warm-up; who is first changes with every run."""
+    """The same bench on the strong and the other site, after a warm-up; who is first changes with every run."""
     found: tuple[list[Figures], list[Figures]] = [], []
     for number in range(runs + 1):
         for index in (0, 1) if number % 2 else (1, 0):
@@ -269,13 +270,13 @@ def _median(figures: Sequence[Figures]) -> Figures:
     )
 
 
-def table(results: Sequence[Result]) -> str:
+def table(results: Sequence[Result], other_name: str) -> str:
     lines = [
         "| operation | strong: CPU-ms | budget | by role | rate | budget | p50 ms | p95 ms | p99 ms "
-        "| available: CPU-ms | p50 ms | strong to available |",
+        f"| {other_name}: CPU-ms | p50 ms | strong to {other_name} |",
         "|---|" + "---|" * 11,
     ]
-    for bench, found, available, ratio in results:
+    for bench, found, other, ratio in results:
         budget = bench.budget
         roles = ", ".join(
             f"{role} {value:.3f}"
@@ -289,7 +290,7 @@ def table(results: Sequence[Result]) -> str:
             f"| {bench.title} | {found.total_cpu_ms:.3f}{unit} | {budget.cpu_ms} "
             f"{_verdict(found.total_cpu_ms <= budget.cpu_ms)} | {roles} | {found.rate:.0f}{rate_unit} | {rate} "
             f"| {found.p50_ms:.1f} | {found.p95_ms:.1f} | {found.p99_ms:.1f} "
-            f"| {available.total_cpu_ms:.3f}{unit} | {available.p50_ms:.1f} | {ratio:.2f} |"
+            f"| {other.total_cpu_ms:.3f}{unit} | {other.p50_ms:.1f} | {ratio:.2f} |"
         )
     return "\n".join(lines)
 
@@ -298,12 +299,12 @@ def _verdict(is_kept: bool) -> str:
     return "ok" if is_kept else "MISSED"
 
 
-def as_json(results: Sequence[Result]) -> str:
+def as_json(results: Sequence[Result], other_name: str) -> str:
     return json.dumps(
         [
             {"name": bench.name, "title": bench.title, "budget": asdict(bench.budget), **asdict(found),
-             "total_cpu_ms": found.total_cpu_ms, "available": asdict(available), "ratio": ratio}
-            for bench, found, available, ratio in results
+             "total_cpu_ms": found.total_cpu_ms, other_name: asdict(other), "ratio": ratio}
+            for bench, found, other, ratio in results
         ],
         indent=1,
     )  # fmt: skip
@@ -318,9 +319,13 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made (a real disk)")
     parser.add_argument("--options", default="", help="flags for objstore init, such as '--proxy-workers 2'")
     parser.add_argument("--daemons", action="store_true", help="with replicators and the like at work beside them")
+    parser.add_argument("--before", metavar="COMMIT", help="beside a cluster of that commit, not an available one")
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
     parser.add_argument("--profile", type=Path, metavar="FOLDER", help="record py-spy profiles of the servers there")
     options = parser.parse_args(argv)
+    if options.before and not releases.is_in_history(options.before):
+        parser.error(f"--before: this clone has no commit {options.before}")
+    other_name = options.before or "available"
     wanted = {word for word in options.only.split(",") if word}
     folder = Path(tempfile.mkdtemp(prefix="speed-", dir=options.dir))
     started = time.monotonic()
@@ -331,10 +336,12 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     try:
         with ExitStack() as stack:
             sites = []
-            for choice in ("strong", "available"):
-                cluster = like_a_newcomers(folder / choice, *options.options.split())
+            for choice in ("strong", "before" if options.before else "available"):
+                program = (releases.installed(options.before, folder / "checkout"),) if choice == "before" else TODAY
+                cluster = like_a_newcomers(folder / choice, *options.options.split(), program=program)
                 stack.callback(cluster.close)
-                cluster.configure_cluster("objstore", "consistency", choice)
+                if program == TODAY:
+                    cluster.configure_cluster("objstore", "consistency", choice)
                 cluster.start(*(() if options.daemons else ("--no-daemons",)))
                 sites.append(Site(cluster, cluster.login(), options.scale, options.large_connections))
             if options.profile:
@@ -345,7 +352,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                     tell(f"  {benches[0].title}")
                     results.append(measure(benches, sites, options.runs))
         # Before its files go, which on some disks takes longer than all the rest.
-        print(as_json(results) if options.json else table(results), file=stdout, flush=True)
+        print((as_json if options.json else table)(results, other_name), file=stdout, flush=True)
     except (AssertionError, LoadError) as error:
         tell(f"speed: {error}")
         return 1

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
+import sys
 from pathlib import Path
 
 from tests.installation.checkout import ROOT, run
@@ -27,5 +29,7 @@ def installed(commit: str, checkout: Path) -> Path:
     subprocess.run(["tar", "-xf", "-", "-C", checkout], input=files, check=True)
     packages = _PACKAGES / f"{commit}.txt"
     environ = {"PIP_CONSTRAINT": str(packages)} if packages.exists() else {}
+    # On the Python that runs this: two builds of one version differ in speed by more than most commits do.
+    environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
     run("./bin/objstore", "--version", cwd=checkout, timeout_s=_INSTALL_S, environ=environ)
     return checkout / "bin" / "objstore"

@@ -471,13 +471,14 @@ class Cluster:
         return Login(self.token(user), urlsplit(self.storage_url(user.partition(":")[0])).path)
 
 
-def like_a_newcomers(directory: Path, *options: str) -> Cluster:
+def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Path] = TODAY) -> Cluster:
     """A cluster as `objstore up` makes it when nothing is said but these flags: for benchmarks and clients."""
     return Cluster(
         directory,
         part_power=_DEFAULT.part_power,
         proxy_workers=int(_DEFAULT.proxy_workers),
         options=options,
+        program=program,
         reads_drives=True,
     )
 
