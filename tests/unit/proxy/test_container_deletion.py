@@ -40,17 +40,6 @@ def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, 
     assert second.get(CONTAINER).headers[COLOUR] == "blue"
 
 
-def test_who_comes_while_a_container_is_deleted_waits_for_the_outcome(strong_nodes, machines):
-    first, second = machines
-    third = strong_nodes.proxy()
-    assert second.head(CONTAINER).status == 204
-    deleting = begun(strong_nodes, first)
-    assert third.put(f"{CONTAINER}/o", body=b"a").status == 404
-    assert deleting.join().status == 204
-    assert second.get(CONTAINER).status == 404
-    assert [second.put(CONTAINER).status, third.put(f"{CONTAINER}/o", body=b"a").status] == [201, 201]
-
-
 @pytest.fixture
 def at_look(monkeypatch):
     """at_look(number, action): just before a DELETE looks at its container for the third time, say."""
@@ -64,6 +53,23 @@ def at_look(monkeypatch):
 
     monkeypatch.setattr(Infos, "container_with_rows", looked)
     return actions.__setitem__
+
+
+def test_who_comes_while_a_container_is_deleted_waits_for_the_outcome(strong_nodes, machines, at_look, monkeypatch):
+    first, second = machines
+    third, putting, found = strong_nodes.proxy(), [], []
+    container = third.app.infos.container
+    monkeypatch.setattr(third.app.infos, "container", lambda *a, **k: found.append(container(*a, **k)) or found[-1])
+
+    def comes():
+        putting.append(green.spawn(third.put, f"{CONTAINER}/o", body=b"a"))
+        eventually(lambda: sum(info.is_closed for info in found) > 1, "it does not look again")
+
+    at_look(2, comes)
+    assert second.head(CONTAINER).status == 204
+    assert (first.delete(CONTAINER).status, putting[0].join().status) == (204, 404)
+    assert second.get(CONTAINER).status == 404
+    assert [second.put(CONTAINER).status, third.put(f"{CONTAINER}/o", body=b"a").status] == [201, 201]
 
 
 def test_who_deletes_a_container_leaves_alone_what_another_puts_meanwhile(machines, at_look):
