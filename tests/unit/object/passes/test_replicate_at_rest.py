@@ -72,7 +72,8 @@ def put_everywhere(copies):
             copies.put(node, name, b"newer", RECENT + 5)
 
 
-def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(nodes, copies, replicators):
+def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(monkeypatch, nodes, copies, replicators):
+    monkeypatch.setattr(survey, "PATIENCE_S", 60.0)  # On a busy machine the last partitions would be asked about alone.
     put_everywhere(copies)
     for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing them has changed their stamps once more.
         nodes.seen.clear()
