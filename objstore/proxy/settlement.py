@@ -88,15 +88,12 @@ class Settlement:
             for _ in range(wanted):
                 calls.ask_next(calls.request)
             while len(voters.indexes) < wanted and (calls.active or calls.ask_next(calls.request)):
-                for exchange in filter(calls.is_answered, calls.wait()):
-                    head = exchange.head
-                    assert head is not None
-                    calls.let_go(exchange)
+                for node, head in calls.wait_for_heads():
                     answered += 1
-                    voters.record(exchange.node, head.headers)
+                    voters.record(node, head.headers)
                     # Any other is of a server that does not know the question, and keeps no promises in mind.
                     if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-                        copies[exchange.node.index or 0] = Times.of(head.status == HTTPStatus.OK, head.headers)
+                        copies[node.index or 0] = Times.of(head.status == HTTPStatus.OK, head.headers)
                         unkept += Unkept.all_in(head.headers)
         finally:
             calls.close()
