@@ -29,7 +29,7 @@ def installed(commit: str, checkout: Path) -> Path:
     subprocess.run(["tar", "-xf", "-", "-C", checkout], input=files, check=True)
     packages = _PACKAGES / f"{commit}.txt"
     environ = {"PIP_CONSTRAINT": str(packages)} if packages.exists() else {}
-    # On the Python that runs this: two builds of one version differ in speed by more than most commits do.
+    # On the Python that runs this: a benchmark is to compare commits, not builds of Python.
     environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
     run("./bin/objstore", "--version", cwd=checkout, timeout_s=_INSTALL_S, environ=environ)
     return checkout / "bin" / "objstore"

@@ -201,7 +201,7 @@ def _old_rings_trusted() -> None:
 
 def _nothing_withdrawn() -> None:
     """A write that has met something later is dated again, wherever it has got to."""
-    Changes.is_withdrawn = lambda *_: True  # type: ignore[method-assign]
+    Changes.is_withdrawn = lambda *_: True
 
 
 MUTATIONS: dict[str, Callable[[], None]] = {
