@@ -98,10 +98,10 @@ class ContainerDeletions:
     def doubt(self, request: Request, account: str, container: str) -> int | None:
         """Why what was put into a container does not count: 404 where it was deleted while that was on its way, 503
         where nobody can say. None where it counts: as a rule that is known, and nobody is asked."""
-        if self._infos.is_surely_there(account, container):
+        if not self._infos.is_strong:
             return None
         until_s = green.monotonic() + PATIENCE_S
-        info = self._infos.container_now(request.environ, account, container)
+        info = self._infos.container_leased(request.environ, account, container)
         while info.is_closed and green.monotonic() < until_s:
             green.sleep(_LOOK_INTERVAL_S)
             info = self._infos.container_now(request.environ, account, container)

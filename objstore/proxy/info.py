@@ -64,6 +64,11 @@ class Infos:
         self._entries: dict[str, _Entry] = {}
         self._fetching: dict[str, green.Future] = {}
 
+    @property
+    def is_strong(self) -> bool:
+        """Whether consistency of accounts and containers is."""
+        return self._services.settings.is_strong
+
     def account(self, environ: Environ, account: str, *, fresh: bool = False) -> AccountInfo:
         """fresh: as it is now, not as it was when somebody asked last."""
         name = f"/{account}"
@@ -77,16 +82,23 @@ class Infos:
     def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
         """Of a container whose account exists; in an account that does not, no container does. fresh: not as it was
         when somebody asked last: what it holds changes all the time."""
-        name = f"/{account}/{container}"
-        found = None if fresh else self._cached(name)
-        if found is None:
-            life_s = self._services.settings.recheck_container_existence
-            found = self._fetched(name, partial(self._fetch_container, environ, account, container), life_s, fresh)
-        assert isinstance(found, ContainerInfo)
+        found = self.container_leased(environ, account, container, fresh=fresh)
+        if self._is_unsettled(found):
+            found = self._settled(environ, account, container)
         if not account.startswith(self._services.cluster.limits.auto_create_account_prefix):
             owner = self.account(environ, account)
             if owner.status in _CACHED:
                 return ContainerInfo(status=HTTPStatus.NOT_FOUND)
+        return found
+
+    def container_leased(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
+        """As everybody may go by it for now, or as it is now: then settled or not. fresh: the latter."""
+        name = f"/{account}/{container}"
+        found = None if fresh else self._cached(name)
+        if found is None:
+            life_s = self._services.settings.recheck_container_existence
+            found = self._fetched(name, partial(self.container_now, environ, account, container), life_s, fresh)
+        assert isinstance(found, ContainerInfo)
         return found
 
     def container_with_rows(self, environ: Environ, account: str, container: str) -> ContainerInfo:
@@ -104,11 +116,6 @@ class Infos:
         place = self._services.container_place(account, container)
         status, headers = self._head(environ, place, "", with_rows=True)
         return status, None if container_info.known_policy(headers) is None else container_info.row(headers)
-
-    def is_surely_there(self, account: str, container: str) -> bool:
-        """Whether everybody may go by that for now; where consistency is not strong nobody asks for more."""
-        known = self._cached(f"/{account}/{container}")
-        return not self._services.settings.is_strong or (known is not None and known.exists)
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         found = self._fetch_object(environ, account, container, obj)
@@ -166,16 +173,15 @@ class Infos:
         return entry.info
 
     def _keep(self, name: str, info: AccountInfo | ContainerInfo, stamp: int, asked_s: float, life_s: float) -> None:
-        is_strong = self._services.settings.is_strong
-        if isinstance(info, ContainerInfo) and info.is_closed:
+        if isinstance(info, ContainerInfo) and (info.is_closed or self._is_unsettled(info)):
             return
         if not info.exists:
             # Where consistency is strong absence is not kept. While the PUT of a container waits for leases to end,
             # another client may find it there and put an object, which everybody has to see from then on.
-            if is_strong or info.status not in _CACHED:
+            if self.is_strong or info.status not in _CACHED:
                 return
             life_s *= ABSENT_LIFE_FACTOR
-        most_s = LEASE_S if is_strong else MACHINE_LIFE_S
+        most_s = LEASE_S if self.is_strong else MACHINE_LIFE_S
         if len(self._entries) >= _ENTRIES_AT_MOST:
             self._entries.pop(next(iter(self._entries)))
         self._entries.pop(name, None)
@@ -188,19 +194,25 @@ class Infos:
             status = HTTPStatus.GONE
         return account_info.decode(status, headers)
 
-    def _fetch_container(self, environ: Environ, account: str, container: str) -> ContainerInfo:
-        """One that was deleted, and is there for what came into it since, is not settled: as a rule that is taken back
-        (container_deletion.py). Where nobody has done so for longer than any write takes it is put again, for good."""
+    def _is_unsettled(self, info: ContainerInfo) -> bool:
+        """Whether it was deleted, and is there for what came into it since."""
+        return info.was_deleted and info.exists and self.is_strong
+
+    def _settled(self, environ: Environ, account: str, container: str) -> ContainerInfo:
+        """As a rule what came too late is taken back (container_deletion.py). Where nobody has done so for longer than
+        any write takes the container is put again, for good.
+
+        Nobody waits for this as for a fetch: it may be the very one who is to take something back."""
         services, place = self._services, self._services.container_place(account, container)
         give_up_s = green.monotonic() + _UNSETTLED_S
         while True:
+            green.sleep(_LOOK_INTERVAL_S)
             status, headers = self._head(environ, place, "")
             info = container_info.decode(status, headers)
-            if not (services.settings.is_strong and info.exists and info.was_deleted):
+            if not self._is_unsettled(info):
                 return info
             if green.monotonic() > give_up_s:
                 break
-            green.sleep(_LOOK_INTERVAL_S)
         deleted_at, now = container_info.deleted_at(headers), services.clock.now()
         if abs(now.seconds - deleted_at.seconds) < _ABANDONED_S:
             return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE)

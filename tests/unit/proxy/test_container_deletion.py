@@ -129,6 +129,21 @@ def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machi
     assert machines[1].get(CONTAINER).headers[COLOUR] == "blue"
 
 
+def test_who_is_to_take_something_back_does_not_wait_for_those_who_wait_for_that(strong_nodes, machines, monkeypatch):
+    monkeypatch.setattr(info, "_UNSETTLED_S", 60.0)
+    first, second = machines
+    assert first.delete(CONTAINER).status == 204
+    send_row(second)
+    infos, before = second.app.infos, len(strong_nodes.asked("container", "HEAD"))
+    waiting = green.spawn(infos.container, {}, "AUTH_a", "c")
+    eventually(lambda: len(strong_nodes.asked("container", "HEAD")) > before + 1, "it does not look again")
+    assert infos.container_leased({}, "AUTH_a", "c").was_deleted
+    assert not waiting.is_done
+    send_row(second, "DELETE")
+    assert waiting.join().status == 404
+    assert infos.container_leased({}, "AUTH_a", "c").status == 404
+
+
 def test_a_put_that_ends_too_late_is_taken_back(strong_nodes, machines, at_look):
     """Its body takes so long that the container is deleted meanwhile."""
     first, second = machines

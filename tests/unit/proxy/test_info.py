@@ -3,8 +3,9 @@
 import pytest
 
 from objstore.core.info import ContainerInfo
+from objstore.proxy import info
 from objstore.runtime import green
-from tests.support.storage_nodes import STRONG, StorageNodes
+from tests.support.storage_nodes import STRONG, StorageNodes, eventually
 
 PATH = "/v1/AUTH_a/c/o"
 
@@ -34,6 +35,26 @@ def test_requests_of_one_moment_ask_once_for_all(nodes, proxy):
     assert [len(nodes.asked(kind, "HEAD")) for kind in ("account", "container")] == [each + 1 for each in before]
 
 
+def test_writes_that_outlast_a_lease_ask_once_for_the_next(nodes, proxy, monkeypatch):
+    monkeypatch.setattr(info, "LEASE_S", 60.0)
+    proxy.app.infos._entries.clear()
+    waiting, go_on = [], green.Future()
+
+    def waits(kind, node, environ):
+        if kind == "object":
+            waiting.append(node)
+            go_on.wait()
+
+    nodes.refuses = waits
+    putting = [green.spawn(proxy.put, f"{PATH}{number}", body=b"a") for number in range(8)]
+    eventually(lambda: len(waiting) == 8 * 3, "not all servers were asked")
+    proxy.app.infos._entries.clear()
+    before = len(nodes.asked("container", "HEAD"))
+    go_on.set()
+    assert [task.join().status for task in putting] == [201] * 8
+    assert len(nodes.asked("container", "HEAD")) == before + 1
+
+
 def test_nobody_goes_by_the_absence_of_a_container_that_another_may_have_found_by_now(nodes, proxy):
     before = len(nodes.asked("container", "HEAD"))
     assert [proxy.get("/v1/AUTH_a/new/o").status for _ in range(3)] == [404] * 3
@@ -42,11 +63,11 @@ def test_nobody_goes_by_the_absence_of_a_container_that_another_may_have_found_b
 
 def test_who_waited_for_an_answer_that_tells_nothing_asks_himself(proxy, monkeypatch):
     infos = proxy.app.infos
-    fetch, unknown = infos._fetch_container, [ContainerInfo(status=503)]
+    fetch, unknown = infos.container_now, [ContainerInfo(status=503)]
 
     def fetch_after_a_failure(*args):
         green.sleep(0.01)
         return unknown.pop() if unknown else fetch(*args)
 
-    monkeypatch.setattr(infos, "_fetch_container", fetch_after_a_failure)
+    monkeypatch.setattr(infos, "container_now", fetch_after_a_failure)
     assert sorted(at_once(proxy)) == [200] * 7 + [503]
