@@ -68,7 +68,7 @@ class Votes:
     ) -> None:
         """drives: the directory in which each has its own. memory: the node's recon_cache_path."""
         self._drives = os.path.realpath(drives)
-        self._memory = str(memory)
+        self._memory = os.path.realpath(memory)
         self._datadir = datadir
         self._clock = clock
         self._remembered_s = remembered_s
@@ -85,6 +85,8 @@ class Votes:
             found = os.stat(self._path(drive))
         except OSError:
             return NONE if self._was_marked(drive) else None
+        except ValueError:
+            return NONE  # A name with NUL, from a request that is about to be refused for it.
         known = self._known.get(drive)
         if known is None or known[0] != (found.st_ino, found.st_mtime_ns):
             return self._read(drive)
@@ -134,7 +136,8 @@ class Votes:
         return ballot
 
     def _was_marked(self, drive: str) -> bool:
-        return os.path.exists(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}") or os.path.exists(self._memory_of(drive))
+        new = f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}"
+        return os.access(new, os.F_OK) or os.access(self._memory_of(drive), os.F_OK)
 
     def _remembered(self, drive: str) -> list[str] | None:
         """None where nothing is."""

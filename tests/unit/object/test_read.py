@@ -254,3 +254,10 @@ def test_a_replication_server_serves_nothing_else(tmp_path):
     assert only.call("REPLICATE", "/sdb1/5").status == 200
     none = ObjectNode(tmp_path, replication_server="no")
     assert none.call("REPLICATE", "/sdb1/5").status == 405
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES", "PUT", "DELETE"])
+@pytest.mark.parametrize("device", ["sdz", "sd\0b1"])
+def test_a_device_that_is_not_there_is_507(node, method, device):
+    headers = {"x-timestamp": "1795238400.00000", "content-type": "text/plain", "content-length": "0"}
+    assert node.call(method, f"/{device}/5/a/c/o", headers).status == 507
