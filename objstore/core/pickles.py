@@ -10,7 +10,9 @@ import _codecs
 import array
 import io
 import pickle
+import struct
 from collections.abc import Mapping
+from itertools import chain
 from typing import Any
 
 
@@ -92,59 +94,54 @@ def dumps(value: Any, protocol: int = 2) -> bytes:
 
 
 def dumps_bytes(pairs: Mapping[bytes, bytes]) -> bytes:
-    """As dumps() of a mapping of bytes to bytes, to the byte, in a quarter of the time.
+    """As dumps() of a mapping of bytes to bytes, to the byte, in a fraction of the time.
 
     Protocol 2 has no bytes: each is a call of _codecs.encode(text, "latin1"), which pickle looks up anew. Only the
     numbers under which it remembers every step (BINPUT) differ from one string to the next."""
-    strings = [part for pair in pairs.items() for part in pair]
+    strings = [*chain.from_iterable(pairs.items())]
     if not 4 <= len(strings) <= len(_REMEMBERED) or min(map(len, strings)) < 2:
         # A lone pair, larger numbers, and the bytes that Python holds once only are written in other ways.
         return dumps(dict(pairs))
-    parts = [_BEGIN]
-    for string, remembered in zip(strings, _REMEMBERED, strict=False):
-        if not string.isascii():
-            string = string.decode("latin-1").encode()
-        parts += (len(string).to_bytes(4, "little"), string, remembered)
-    parts[-1] = parts[-1][:-3] + b"u."
-    return b"".join(parts)
+    if not b"".join(strings).isascii():
+        strings = [string.decode("latin-1").encode() for string in strings]
+    return _pickle_of(strings)
 
 
 def loads_bytes(data: bytes) -> dict[bytes, bytes] | None:
     """The mapping that dumps_bytes() wrote in its own way; None for anything else, which loads() may understand."""
     if not data.startswith(_BEGIN):
         return None
-    strings: list[bytes] = []
-    position = len(_BEGIN)
-    for remembered in _REMEMBERED:
-        start = position + 4
-        position = start + int.from_bytes(data[position:start], "little")
-        strings.append(data[start:position])
-        if not data.startswith(remembered, position):
-            return _paired(strings) if data[position:] == remembered[:-3] + b"u." else None
-        position += len(remembered)
-    return None
-
-
-def _paired(strings: list[bytes]) -> dict[bytes, bytes] | None:
-    try:
-        real = [string if string.isascii() else string.decode().encode("latin-1") for string in strings]
-    except UnicodeError:
+    # A guess, for a string may hold what stands between two. It is right if it makes the same pickle.
+    pieces = data[len(_BEGIN) : -len(_END)].split(_NEXT, len(_REMEMBERED) - 1)
+    strings = [piece[string] for piece, string in zip(pieces, _STRING_IN, strict=False)]
+    if len(strings) % 2 or _pickle_of(strings) != data:
         return None
-    return None if len(real) % 2 else dict(zip(real[::2], real[1::2], strict=True))
+    if not b"".join(strings).isascii():
+        try:
+            strings = [string.decode().encode("latin-1") for string in strings]
+        except UnicodeError:
+            return None
+    return dict(zip(strings[::2], strings[1::2], strict=True))
 
 
-_BEGIN = b"\x80\x02}q\x00(c_codecs\nencode\nq\x01X"
+def _pickle_of(strings: list[bytes]) -> bytes:
+    """strings: keys and values in turn, as UTF-8; no more of them than _REMEMBERED has."""
+    written = map(b"".join, zip(map(_LENGTH.pack, map(len, strings)), strings, _REMEMBERED, strict=False))
+    return _BEGIN + _NEXT.join(written) + _END
 
 
 def _remembered(index: int) -> bytes:
-    """The opcodes between the string of an index and the next."""
+    """The opcodes behind the string of an index."""
     if index == 0:
-        return b"q\x02X\x06\x00\x00\x00latin1q\x03\x86q\x04Rq\x05h\x01X"
+        return b"q\x02X\x06\x00\x00\x00latin1q\x03\x86q\x04Rq\x05"
     number = 3 + 3 * index
-    return b"q%ch\x03\x86q%cRq%ch\x01X" % (number, number + 1, number + 2)
+    return b"q%ch\x03\x86q%cRq%c" % (number, number + 1, number + 2)
 
 
+_BEGIN, _NEXT, _END = b"\x80\x02}q\x00(c_codecs\nencode\nq\x01X", b"h\x01X", b"u."
+_LENGTH = struct.Struct("<I")
 _REMEMBERED = [_remembered(index) for index in range(84)]
+_STRING_IN = [slice(_LENGTH.size, -len(opcodes)) for opcodes in _REMEMBERED]
 
 
 def _loads(data: bytes, allowed: dict[tuple[str, str], Any], encoding: str) -> Any:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 
 LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
@@ -78,5 +79,6 @@ class Policies:
         return self._by_name.get(name.lower())
 
 
+@lru_cache(maxsize=1024)
 def policy_directory(base: str, index: int) -> str:
     return base if index == LEGACY_INDEX else f"{base}-{index}"

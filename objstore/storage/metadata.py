@@ -15,12 +15,12 @@ doc/decisions/0004-large-metadata.md. A blob is used only when its checksum is r
 from __future__ import annotations
 
 import errno
-import hashlib
 from collections.abc import Callable
 from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core import pickles
+from objstore.core.hashing import short_md5
 from objstore.core.headers import lowered, title
 from objstore.runtime.fs import Fs
 
@@ -80,26 +80,32 @@ def _remembered(blob: bytes) -> Metadata:
 
 
 def _decode(blob: bytes) -> Metadata:
-    pairs: object = pickles.loads_bytes(blob)
+    pairs = pickles.loads_bytes(blob)
     if pairs is None:
-        try:
-            pairs = pickles.loads(blob)
-        except pickles.UnsafePickle as error:
-            raise BadMetadata(f"metadata is unreadable: {error}") from None
+        headers = _of_any_release(blob)
+    else:
+        headers = {_lower(key): value.decode("utf-8", "surrogateescape") for key, value in pairs.items() if key}
+    name = headers.pop("name", None)
+    if name is None:
+        raise BadMetadata("metadata has no name")
+    return Metadata(name, headers)
+
+
+def _of_any_release(blob: bytes) -> dict[str, str]:
+    """The headers, and the name among them."""
+    try:
+        pairs = pickles.loads(blob)
+    except pickles.UnsafePickle as error:
+        raise BadMetadata(f"metadata is unreadable: {error}") from None
     if not isinstance(pairs, dict):
         raise BadMetadata("metadata is not a mapping")
     encoding = "utf-8" if _PY3_MARK in blob[:_PY3_WITHIN] else "latin-1"
     headers: dict[str, str] = {}
-    name: str | None = None
     for raw_key, raw_value in pairs.items():
         key = _lower(raw_key) if isinstance(raw_key, (bytes, str)) else ""
-        if key == "name":
-            name = _text(raw_value, "utf-8")
-        elif key:
-            headers[key] = _text(raw_value, encoding)
-    if name is None:
-        raise BadMetadata("metadata has no name")
-    return Metadata(name, headers)
+        if key:
+            headers[key] = _text(raw_value, "utf-8" if key == "name" else encoding)
+    return headers
 
 
 def write(fs: Fs, fd: int, blob: bytes) -> bool:
@@ -154,10 +160,12 @@ def add_checksum(fs: Fs, fd: int) -> bool:
 
 
 def checksum_of(blob: bytes) -> str:
-    return hashlib.md5(blob, usedforsecurity=False).hexdigest()
+    return short_md5(blob).hexdigest()
 
 
 def _chunks(blob: bytes) -> dict[str, bytes]:
+    if len(blob) <= CHUNK_BYTES:
+        return {_BLOB: blob}
     return {
         f"{_BLOB}{index or ''}": blob[start : start + CHUNK_BYTES]
         for index, start in enumerate(range(0, len(blob), CHUNK_BYTES))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc32c_of_file
@@ -89,8 +89,7 @@ class FileBody:
             self._fd = None
 
 
-@dataclass(frozen=True, slots=True)
-class _Open:
+class _Open(NamedTuple):
     """A .data file that was opened and checked."""
 
     fd: int

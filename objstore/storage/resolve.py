@@ -18,8 +18,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode_meta_name, encode_meta_name
@@ -42,8 +41,7 @@ class File(NamedTuple):
     content_type: Timestamp | None = None
 
 
-@dataclass(frozen=True)
-class LiveSet:
+class LiveSet(NamedTuple):
     """What the names mean together.
 
     data, meta, tombstone: the file in effect of each kind. A tombstone in effect has no data beside it; a meta may be
@@ -60,13 +58,13 @@ class LiveSet:
     unexpected: tuple[str, ...]
     """Names that are none of ours; the overflow of an owner that is not there is one of them."""
 
-    @cached_property
+    @property
     def timestamp(self) -> Timestamp | None:
         """When the object was last changed, in any way: of its meta, else of its data or tombstone."""
-        files = [file for file in (self.data, self.meta if self.data else None, self.tombstone) if file]
-        return max((file.timestamp for file in files), default=None)
+        last = (self.meta or self.data) if self.data else self.tombstone
+        return last.timestamp if last else None
 
-    @cached_property
+    @property
     def content_type(self) -> Timestamp | None:
         """When the content type was set by a POST that is still in effect; None when the data's own counts."""
         source = self.content_type_meta or self.meta
@@ -161,9 +159,9 @@ def _decide(kinds: dict[str, list[File]], overflow: list[tuple[str, str]], unexp
     # 1. The newest tombstone ends everything that is not newer, its own kind included.
     tombstone = _newest(kinds[TOMBSTONE])
     # 2. The newest data that survived ends tombstones and POSTs that are not newer than it.
-    data = _newest([file for file in kinds[DATA] if tombstone is None or file.timestamp > tombstone.timestamp])
-    if data is not None:
-        tombstone = None
+    data = _newest(kinds[DATA])
+    if data and tombstone:
+        data, tombstone = (data, None) if data.timestamp > tombstone.timestamp else (None, tombstone)
     floor = data or tombstone
     # 3. Of the POSTs after that the newest counts, and one more if its content type is newer.
     meta = content_type_meta = None
@@ -172,16 +170,15 @@ def _decide(kinds: dict[str, list[File]], overflow: list[tuple[str, str]], unexp
         meta = max(metas, key=_meta_order, default=None)
         content_type_meta = _newer_content_type(metas, meta)
 
-    kept = {file.name for file in (data, meta, content_type_meta, tombstone) if file is not None}
-    parsed = [file.name for files in kinds.values() for file in files]
-    obsolete = [name for name in parsed if name not in kept]
+    kept = (data, meta, content_type_meta, tombstone)
+    obsolete = [file.name for files in kinds.values() for file in files if file not in kept]
     ended = set(obsolete)
     for owner, name in overflow:
         if owner in ended:
             obsolete.append(name)
-        elif owner not in kept:
+        elif not any(file and file.name == owner for file in kept):
             unexpected.append(name)
-    return LiveSet(data, meta, content_type_meta, tombstone, tuple(obsolete), tuple(unexpected))
+    return LiveSet(*kept, tuple(obsolete), tuple(unexpected))
 
 
 def _newest(files: list[File]) -> File | None:

@@ -7,7 +7,6 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 
 from objstore.core.policy import policy_directory
@@ -119,7 +118,7 @@ class Checks:
             if live.data is not None:
                 objects.add(directory.name)
             else:  # A POST whose data never came is kept for a week; it means nothing without.
-                live = replace(live, meta=None, content_type_meta=None)
+                live = live._replace(meta=None, content_type_meta=None)
             if hash_parts(live):
                 found[directory.name][node.name, disk] = tuple(hash_parts(live))
                 partitions[directory.name] = directory.parts[-3]

@@ -87,6 +87,15 @@ def test_a_mapping_of_bytes_is_read_back(count, value):
     assert loads_bytes(dumps_bytes(pairs)) == pairs == loads(dumps_bytes(pairs))
 
 
+@pytest.mark.parametrize("position", [0, 1, 3])
+def test_a_string_that_holds_what_stands_between_two_is_not_cut_there(position):
+    strings = [b"first", b"1234", b"second", b"5678"]
+    strings[position] += b"q\x06h\x03\x06q\x07Rq\x08h\x01X\x02\x00\x00\x00ab" * 2
+    pairs = dict(zip(strings[::2], strings[1::2], strict=True))
+    assert loads_bytes(dumps_bytes(pairs)) in (None, pairs)
+    assert loads(dumps_bytes(pairs)) == pairs
+
+
 def test_what_is_not_to_the_byte_what_we_write_is_left_to_the_general_reader():
     whole = dumps_bytes({b"first": b"1234", b"second": b"\xe9\xe9"})
     for cut in range(len(whole)):
