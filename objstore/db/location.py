@@ -29,19 +29,17 @@ class Location:
     datadir: str
     partition: str
     hash: str
+    device: str = field(init=False, repr=False, compare=False)
     directory: str = field(init=False, repr=False, compare=False)
     pending_path: str = field(init=False, repr=False, compare=False)
     lock_path: str = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         directory = f"{self.device_path}/{self.datadir}/{self.partition}/{suffix_of(self.hash)}/{self.hash}"
+        object.__setattr__(self, "device", os.path.basename(self.device_path))
         object.__setattr__(self, "directory", directory)
         object.__setattr__(self, "pending_path", f"{directory}/{self.hash}.db.pending")
         object.__setattr__(self, "lock_path", f"{directory}/.lock")
-
-    @property
-    def device(self) -> str:
-        return os.path.basename(self.device_path)
 
     def note_change(self) -> None:
         """Have the stamp of the partition move (runtime/stamps.py), after a change of the database: while all is quiet

@@ -54,28 +54,26 @@ def chunk_head(size: int) -> bytes:
 class LengthDecoder:
     """A body of Content-Length bytes."""
 
-    __slots__ = ("raw",)
+    __slots__ = ("raw", "is_done")
 
     def __init__(self, length: int) -> None:
         self.raw = length
-
-    @property
-    def is_done(self) -> bool:
-        return self.raw == 0
+        self.is_done = not length
 
     def feed(self, data: bytes) -> tuple[list[bytes], bytes]:
         """(pieces of body, bytes after its end)."""
         if len(data) <= self.raw:
-            self.raw -= len(data)
+            self.skip(len(data))
             return [data], b""
         piece, rest = data[: self.raw], data[self.raw :]
-        self.raw = 0
+        self.skip(self.raw)
         return [piece], rest
 
     def skip(self, count: int) -> None:
         """count bytes of `raw` went another way."""
         assert count <= self.raw
         self.raw -= count
+        self.is_done = not self.raw
 
     def end_of_stream(self) -> None:
         """The peer closed. Raises FramingError when the body is not whole."""

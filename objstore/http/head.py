@@ -229,7 +229,7 @@ def parse_response(data: bytes, request_method: str, limits: HeadLimits = RESPON
     headers = _fields(lines, limits, _lower_names, _lower_name, HTTPStatus.BAD_GATEWAY)
     status = int(code)
     length, is_chunked = _response_length(headers, status, request_method)
-    keeps_alive = _keeps_alive(headers.get("connection", ""), minor == "1")
+    keeps_alive = _keeps_alive(headers["connection"], minor == "1") if "connection" in headers else minor == "1"
     return ResponseHead(status, reason or "", headers, length, is_chunked, keeps_alive)
 
 

@@ -89,7 +89,7 @@ class BodyReader:
         if type(decoder) is not LengthDecoder or len(held) != decoder.raw or len(held) > size:
             return b""
         self._held = b""
-        decoder.raw = 0
+        decoder.skip(len(held))
         self.received += len(held)
         return held
 

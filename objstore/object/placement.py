@@ -12,7 +12,7 @@ from pathlib import Path
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
 from objstore.ring.lookup import primary_ids
-from objstore.ring.model import HASH_BITS, Node, Ring
+from objstore.ring.model import HASH_BITS, Node
 from objstore.ring.reload import ReloadingRing
 from objstore.wire.times import naming
 
@@ -30,7 +30,7 @@ class Placement:
 
     def primaries(self, policy_index: int, hash_hex: str) -> dict[str, str]:
         """The header that names those of an object; none without a ring."""
-        ring = self._ring(policy_index)
+        ring = self._rings[policy_index].find()
         return {} if ring is None else naming(primary_ids(ring.rows, ring.partition(bytes.fromhex(hash_hex))))
 
     def established_primary(self, policy_index: int, partition: int, device_id: int) -> Node | None:
@@ -39,7 +39,7 @@ class Placement:
 
     def fits(self, policy_index: int, partition: str, hash_hex: str) -> bool:
         """False when the ring puts this hash elsewhere. While the partition power is being raised both places count."""
-        ring = self._ring(policy_index)
+        ring = self._rings[policy_index].find()
         if ring is None:
             return True
         digest = bytes.fromhex(hash_hex)
@@ -48,9 +48,6 @@ class Placement:
 
     def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[Node]:
         """Devices of the policy's ring; those that it does not have are left out."""
-        ring = self._ring(policy_index)
+        ring = self._rings[policy_index].find()
         found = [] if ring is None else [ring.devices[each] for each in device_ids if each < len(ring.devices)]
         return [Node(device) for device in found if device is not None]
-
-    def _ring(self, policy_index: int) -> Ring | None:
-        return self._rings[policy_index].find()

@@ -83,6 +83,8 @@ class ContainerUpdates:
         """Return once every replica has its row or the updater will see to it; all are sent at the same time. The last
         one is the container's, of which the answer tells: the headers for that. is_again: they shall say it in any
         case. Raises InsufficientStorage when a row can be neither sent nor kept."""
+        if len(reports) == 1 and len(reports[0].replicas.targets) == 1:
+            return self._send_one(device, policy_index, reports[0], is_again)
         ways = [(at, target) for at, report in enumerate(reports) for target in report.replicas.targets]
         others = [spawn(self._deliver, reports[at], target) for at, target in ways[1:]]
         was_taken = [self._deliver(reports[at], target) for at, target in ways[:1]]
@@ -93,6 +95,14 @@ class ContainerUpdates:
                 self.keep(device, policy_index, row, replicas)
         taken = [is_taken for (at, _), is_taken in zip(ways, was_taken, strict=True) if at == len(reports) - 1]
         return update_targets.listed(taken) if taken and (is_again or not all(taken)) else NO_MORE_HEADERS
+
+    def _send_one(self, device: str, policy_index: int, report: Report, is_again: bool) -> MoreHeaders:
+        """As a rule there is one row, for one replica."""
+        row, replicas = report
+        is_taken = self._deliver(report, replicas.targets[0])
+        if not is_taken or replicas.is_broken:
+            self.keep(device, policy_index, row, replicas)
+        return update_targets.listed([is_taken]) if is_again or not is_taken else NO_MORE_HEADERS
 
     def _deliver(self, report: Report, target: ContainerReplica) -> bool:
         return self._delivery.deliver(target, report.row, alone=report.replicas.goes_alone)

@@ -187,6 +187,8 @@ class WriteQuorum:
 
     def verdict(self) -> int | None:
         """The status that has a plain quorum, or None. A class wins together; its most frequent status speaks."""
+        if len(self._slots) - self._slots.count(0) < self.quorum:
+            return None
         for hundreds in _CLASSES:
             votes = [status for status in self._slots if status // 100 == hundreds and not self._is_doubted(status)]
             if len(votes) >= self.quorum:

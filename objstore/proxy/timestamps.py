@@ -10,7 +10,7 @@ would come back after what has replaced it meanwhile (Changes in object_change.p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from random import randrange
 
 from objstore.core.headers import LATER
@@ -53,17 +53,16 @@ def dated(
     return stamp, written
 
 
-def later(request: Request, stamp: Timestamp, replies: Iterable[WriteReply], now: Timestamp) -> Timestamp | None:
+def later(request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp) -> Timestamp | None:
     """The timestamp with which to write again what met something later; None when it may stay as it is.
 
     A write that a majority took, and that only met what was written within its own time, is one of several at once. One
     that met its own date is not: two proxies have chosen that, and replicas would keep different bodies for good."""
-    met = [(_met(reply), reply.is_primary) for reply in replies]
-    newest = max((each for each, _ in met), default=ZERO)
+    newest = max(map(_met, replies), default=ZERO)
     if newest < stamp or request.header("x-timestamp") is not None:
         return None
     # A handoff has met nothing because it has nothing.
-    of_primaries = [each for each, is_primary in met if is_primary]
+    of_primaries = [_met(reply) for reply in replies if reply.is_primary]
     is_taken = 2 * sum(not each.is_set() for each in of_primaries) > len(of_primaries)
     if is_taken and stamp < newest <= now:
         return None

@@ -18,7 +18,6 @@ A small request goes out whole: run(). Before a body (upload.py) all are asked w
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.http.client import PeerBroken, ResponseHead
@@ -50,8 +49,7 @@ FINAL_PATIENCE_S = 60.0
 """How long the last answers are awaited while the quorum is missing: the body is gone, and fsync of it may be slow."""
 
 
-@dataclass(frozen=True, slots=True)
-class WriteTimes:
+class WriteTimes(NamedTuple):
     """Seconds: for a node's answer, before a handoff stands in, and for the stragglers after the quorum."""
 
     answer_s: float

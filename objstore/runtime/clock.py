@@ -20,8 +20,7 @@ class SystemClock:
     def now(self) -> Timestamp:
         return Timestamp(time.time_ns() // 10_000)
 
-    def monotonic(self) -> float:
-        return time.monotonic()
+    monotonic = staticmethod(time.monotonic)
 
 
 class DatingClock:

@@ -49,7 +49,11 @@ class DeviceThreads:
     def is_quick(self, device: str) -> bool:
         """Whether short work of the device has not taken long lately."""
         work = self._short.get(device)
-        return work is None or not work.is_slow(monotonic())
+        if work is None:
+            return True
+        now = monotonic()
+        oldest = next(iter(work.running.values()), now)
+        return now >= work.slow_until and now - oldest <= SLOW_S
 
     def run_here(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a function as run_short() does on a quick device."""
@@ -61,7 +65,9 @@ class DeviceThreads:
         try:
             return function(*args, **kwargs)
         finally:
-            work.ended(ticket)
+            now = monotonic()
+            if now - work.running.pop(ticket) > SLOW_S:
+                work.slow_until = now + WARY_S
 
 
 class _ShortWork:
@@ -72,14 +78,3 @@ class _ShortWork:
     def __init__(self) -> None:
         self.running: dict[object, float] = {}
         self.slow_until = 0.0
-
-    def is_slow(self, now: float) -> bool:
-        if now < self.slow_until:
-            return True
-        oldest = next(iter(self.running.values()), now)
-        return now - oldest > SLOW_S
-
-    def ended(self, ticket: object) -> None:
-        now = monotonic()
-        if now - self.running.pop(ticket) > SLOW_S:
-            self.slow_until = now + WARY_S

@@ -82,7 +82,7 @@ class Devices:
         if self._mount_check:
             if not self._is_mounted(path):
                 raise DeviceUnavailable(device, f"not mounted under {self._root}")
-        elif not os.path.isdir(path):
+        elif not os.access(f"{path}/", os.F_OK):  # As os.path.isdir, without making a stat_result for every request.
             raise DeviceUnavailable(device, f"no such directory under {self._root}")
         return path
 

@@ -235,9 +235,8 @@ def wait_any(readable: Iterable[int], writable: Iterable[int] = (), timeout_s: f
             timer.cancel()
 
 
-def current() -> Any:
-    """The running green thread, to be switched to from the hub: what park() waits for."""
-    return getcurrent()
+current: Callable[[], Any] = getcurrent
+"""The running green thread, to be switched to from the hub: what park() waits for."""
 
 
 def park() -> Any:

@@ -107,7 +107,10 @@ class PutHandler:
         """Raises Promised where the body is short enough to be sent again, with a later date. What is longer waits
         until the promise has ended in one way or another."""
         part_power = next_part_power(request.header)
-        when_unpromised(lambda: body.intake.commit(timestamp, headers, part_power, order), lambda _: body.is_framed)
+        if body.is_framed:
+            when_unpromised(lambda: body.intake.commit(timestamp, headers, part_power, order), lambda _: True)
+        else:
+            body.intake.commit(timestamp, headers, part_power, order)
 
     def _parse(self, request: Request) -> _Upload | None:
         """None: there is neither Content-Length nor chunked encoding. Raises BadRequest."""
@@ -183,7 +186,8 @@ class PutHandler:
         queued = self._expiries.changed(
             request, path, upload.address, upload.timestamp, size, upload.delete_at_s, old_delete_at_s, footers
         )
-        said = listed(size, headers, lambda name: footers.get(name, request.header(name)))
+        sent = (lambda name: footers.get(name, request.header(name))) if footers else request.header
+        said = listed(size, headers, sent)
         device, policy_index = upload.address.device, upload.address.policy_index
         row = ContainerUpdate("PUT", *path.of_object, policy_index, upload.timestamp, *said, cause=cause_of(request))
         return self._context.updates.send(device, policy_index, [*queued, Report(row, replicas)], is_again=is_again)
@@ -204,6 +208,7 @@ class _Body:
         self._request = request
         self._interim_headers = interim_headers
         self._framing = framing_of(request.header)
+        self.is_framed = self._framing is not None
         self._crc_of_copy = None if self._framing else _crc_of_copy(request)
         self.intake = Intake(
             context.engine,
@@ -215,10 +220,6 @@ class _Body:
             timeout_s=context.settings.max_upload_time,
             counts_md5=self._crc_of_copy is None and not (self._framing and self._framing.has_crc),
         )
-
-    @property
-    def is_framed(self) -> bool:
-        return self._framing is not None
 
     def receive(self) -> _Received | Response:
         """All of it. Raises ClientDisconnected, ClientTooSlow, BadRequest, InsufficientStorage."""
@@ -261,4 +262,5 @@ class _Body:
 def _crc_of_copy(request: Request) -> int | None:
     """What a copy that a replicator brings must sum up to, by its own metadata; its ETag was counted when the object
     was first written, and MD5 takes longer than all the rest. None where there is none to go by."""
-    return parse_crc(request.header(CRC_HEADER)) if is_replicated(request.header) else None
+    text = request.header(CRC_HEADER)
+    return parse_crc(text) if text and is_replicated(request.header) else None
