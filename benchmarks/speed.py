@@ -10,7 +10,7 @@ load has just changed. With --before the other cluster is a new one of that comm
 
 Wanted of the strong one, beside the other: GET and HEAD at most 1.25 times as dear, PUT and DELETE of small objects
 1.10, all else what cannot be told from noise. A page during writes, and a PUT with a condition, take at most twice as
-long as without.
+long as without: these two are also measured in turns with their plain form, on the strong cluster.
 """
 
 from __future__ import annotations
@@ -68,7 +68,8 @@ class Figures:
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """name; budget; `load(bench run number)` gives the load of one run; `before` and `after` are not measured."""
+    """name; budget; `load(bench run number)` gives the load of one run; `before` and `after` are not measured. plain:
+    the name of the bench that does the same without what makes this one dearer."""
 
     name: str
     title: str
@@ -77,15 +78,19 @@ class Bench:
     load: Callable[[int], Small | Large]
     before: Callable[[int], None] = lambda number: None
     after: Callable[[int], None] = lambda number: None
+    plain: str = ""
 
 
 class Result(NamedTuple):
-    """ratio: of their CPU time; the median of those of single turns."""
+    """ratio: of their CPU time; p50_ratio: of their latency. Both are the median of those of single turns. to_plain:
+    with the plain form of the bench as the other."""
 
     bench: Bench
     strong: Figures
     other: Figures
     ratio: float
+    p50_ratio: float
+    to_plain: Result | None = None
 
 
 class Writer:
@@ -192,12 +197,13 @@ class Site:
             Bench("put-4k", "PUT 4 KiB", Budget(2.5, 500, "op"), 1,
                   lambda number: self._small("PUT", self._names(f"put{number}", writes), BODY_4K)),
             Bench("create-4k", "PUT 4 KiB, If-None-Match: *", Budget(5.0, 250, "op"), 1,
-                  lambda number: self._small("PUT", self._names(f"new{number}", writes), BODY_4K, If_None_Match="*")),
+                  lambda number: self._small("PUT", self._names(f"new{number}", writes), BODY_4K, If_None_Match="*"),
+                  plain="put-4k"),
             Bench("delete", "DELETE", Budget(2.5, 500, "op"), 1,
                   lambda number: self._small("DELETE", self._names(f"doomed{number}", writes)), doomed),
             Bench("listing", "JSON listing, page of 10,000", Budget(60, None, "op"), 1, page, listing),
             Bench("busy-listing", "that page during writes, with their CPU", Budget(120, None, "op"), 1, page,
-                  written_listing, writer.stop),
+                  written_listing, writer.stop, plain="listing"),
             *self._transfers("64m", 64, self._count(16), self._large_connections),
             *self._transfers("1g", 1024, 1, 1),
         ]  # fmt: skip
@@ -233,16 +239,26 @@ def once(bench: Bench, site: Site, number: int) -> Figures:
     return _figures(bench, outcome, {role: after[role] - before[role] for role in pids})
 
 
-def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int) -> Result:
-    """The same bench on the strong and the other site, after a warm-up; who is first changes with every run."""
+def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int, first_number: int = 0) -> Result:
+    """Two benches, each on its site, after a warm-up; who is first changes with every run."""
     found: tuple[list[Figures], list[Figures]] = [], []
     for number in range(runs + 1):
         for index in (0, 1) if number % 2 else (1, 0):
-            figures = once(benches[index], sites[index], number)
+            figures = once(benches[index], sites[index], first_number + number)
             if number:
                 found[index].append(figures)
-    ratio = statistics.median(one.total_cpu_ms / other.total_cpu_ms for one, other in zip(*found, strict=True))
-    return Result(benches[0], _median(found[0]), _median(found[1]), ratio)
+    turns = list(zip(*found, strict=True))
+    ratio = statistics.median(one.total_cpu_ms / other.total_cpu_ms for one, other in turns)
+    p50_ratio = statistics.median(one.p50_ms / other.p50_ms for one, other in turns)
+    return Result(benches[0], _median(found[0]), _median(found[1]), ratio, p50_ratio)
+
+
+def with_plain(result: Result, site: Site, runs: int) -> Result:
+    """Rows of the table are measured minutes apart, and a machine changes more in that time than they differ."""
+    plain = next((bench for bench in site.benches() if bench.name == result.bench.plain), None)
+    if plain is None:
+        return result
+    return result._replace(to_plain=measure((result.bench, plain), (site, site), runs, first_number=runs + 1))
 
 
 def _figures(bench: Bench, outcome: Outcome, used_s: Mapping[str, float]) -> Figures:
@@ -276,7 +292,7 @@ def table(results: Sequence[Result], other_name: str) -> str:
         f"| {other_name}: CPU-ms | p50 ms | strong to {other_name} |",
         "|---|" + "---|" * 11,
     ]
-    for bench, found, other, ratio in results:
+    for bench, found, other, ratio, *_ in results:
         budget = bench.budget
         roles = ", ".join(
             f"{role} {value:.3f}"
@@ -292,6 +308,11 @@ def table(results: Sequence[Result], other_name: str) -> str:
             f"| {found.p50_ms:.1f} | {found.p95_ms:.1f} | {found.p99_ms:.1f} "
             f"| {other.total_cpu_ms:.3f}{unit} | {other.p50_ms:.1f} | {ratio:.2f} |"
         )
+    for each in (result.to_plain for result in results if result.to_plain is not None):
+        lines.append(
+            f"\n{each.bench.name} in turns with {each.bench.plain}: "
+            f"{each.p50_ratio:.2f} times the p50, {each.ratio:.2f} times the CPU"
+        )
     return "\n".join(lines)
 
 
@@ -303,8 +324,9 @@ def as_json(results: Sequence[Result], other_name: str) -> str:
     return json.dumps(
         [
             {"name": bench.name, "title": bench.title, "budget": asdict(bench.budget), **asdict(found),
-             "total_cpu_ms": found.total_cpu_ms, other_name: asdict(other), "ratio": ratio}
-            for bench, found, other, ratio in results
+             "total_cpu_ms": found.total_cpu_ms, other_name: asdict(other), "ratio": ratio,
+             "to_plain": plain and {"ratio": plain.ratio, "p50_ratio": plain.p50_ratio}}
+            for bench, found, other, ratio, _, plain in results
         ],
         indent=1,
     )  # fmt: skip
@@ -350,7 +372,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
             for benches in zip(*(site.benches() for site in sites), strict=True):
                 if not wanted or benches[0].name in wanted:
                     tell(f"  {benches[0].title}")
-                    results.append(measure(benches, sites, options.runs))
+                    results.append(with_plain(measure(benches, sites, options.runs), sites[0], options.runs))
         # Before its files go, which on some disks takes longer than all the rest.
         print((as_json if options.json else table)(results, other_name), file=stdout, flush=True)
     except (AssertionError, LoadError) as error:
