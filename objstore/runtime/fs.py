@@ -106,6 +106,10 @@ class Fs:
         """A file to append to, created when missing."""
         return os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
 
+    def open_new(self, path: str, mode: int) -> int:
+        """A file to write. Raises FileExistsError."""
+        return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+
     def open_list(self, path: str) -> tuple[int, bool]:
         """A file to read and append to, created when missing; (descriptor, whether it was created)."""
         try:
@@ -182,6 +186,11 @@ class Fs:
         for fd in fds:
             self.sync(fd)
 
+    def sync_with_directory(self, fd: int, directory: str) -> None:
+        """Make a file and its name durable, in any order or at once."""
+        self.sync(fd)
+        self.sync_directory(directory)
+
     def truncate(self, fd: int, size: int) -> None:
         os.ftruncate(fd, size)
 
@@ -235,6 +244,19 @@ class Fs:
         except FileNotFoundError:
             return False
         return True
+
+    def create_file(self, path: str, data: bytes, mode: int = 0o644) -> None:
+        """Write a new file durably, with one wait for the disk where replace_file has two. Until then, and after a
+        crash, it may be found empty or cut short. Raises FileExistsError."""
+        fd = self.open_new(path, mode)
+        try:
+            self.write(fd, data)
+            self.sync_with_directory(fd, os.path.dirname(path))
+        except OSError:
+            self.unlink(path)
+            raise
+        finally:
+            os.close(fd)
 
     def replace_file(self, path: str, data: bytes, mode: int = 0o644, suffix: str = "") -> None:
         """Write a whole file so that a crash leaves the old one or the new one: temporary, fsync, rename, fsync.

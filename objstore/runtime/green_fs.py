@@ -50,6 +50,13 @@ class GreenFs(Fs):
         else:
             super().sync_together(fds)
 
+    def sync_with_directory(self, fd: int, directory: str) -> None:
+        above = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            self.sync_together((fd, above))
+        finally:
+            os.close(above)
+
     def sync_directory(self, path: str) -> None:
         if self._is_in_hub_thread:
             self.sync_directories((path,))

@@ -154,7 +154,8 @@ class DiskEngine:
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             for directory in (partition, layout.temporary(address.policy_index)):
-                self._fs.create_directories(directory)
+                # Durably: the write will find them there, and sync only what it has made itself.
+                self._fs.make_directories(directory)
             with PartitionHashes(self._fs, partition).locked():
                 live = live_in(layout.object(address))
                 refuse_newer(address.name, live, timestamp, data, touched)
@@ -173,7 +174,7 @@ class DiskEngine:
         layout = self._layout(address.device)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
-            self._fs.create_directories(partition)
+            self._fs.make_directories(partition)
             with PartitionHashes(self._fs, partition).locked():
                 for path in (layout.promise(address), layout.earlier_promise(address)):
                     found = Promise.read(self._fs, path)

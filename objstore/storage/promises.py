@@ -53,12 +53,15 @@ class Promise(NamedTuple):
             timestamp, given_s, boot, *names = content.decode("ascii").split(" ")
             return cls(Timestamp.parse(timestamp), float(given_s), boot, tuple(names))
         except ValueError:
-            return None  # Somebody else's file: ours are never half written.
+            return None  # Somebody else's file, or one that is not whole: then nobody was told of it.
 
     def write(self, fs: Fs, path: str) -> None:
         """Durably."""
-        text = " ".join([self.timestamp.internal, f"{self.given_s:.3f}", self.boot, *self.names])
-        fs.replace_file(path, text.encode("ascii"), mode=0o600)
+        content = " ".join([self.timestamp.internal, f"{self.given_s:.3f}", self.boot, *self.names]).encode("ascii")
+        try:
+            fs.create_file(path, content, mode=0o600)
+        except FileExistsError:
+            fs.replace_file(path, content, mode=0o600)
 
     def holds_off(self, machine: Machine) -> bool:
         """Whether others have to wait. One from before the machine's last start is at least as old as that."""

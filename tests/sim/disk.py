@@ -99,6 +99,7 @@ def _with_effect(name: str, kind: str) -> Any:
 for _name, _kind in {
     "open_unnamed": "create",
     "open_append": "create",
+    "open_new": "name",
     "write": "write",
     "write_past_cache": "write",
     "link": "name",

@@ -76,6 +76,40 @@ def test_what_is_superseded_goes_only_after_the_new_is_durable(tmp_path):
     assert fs.index("sync directory", ADDRESS.hash_hex) < fs.index("unlink", "1700000000.00000.data")
 
 
+def promise(engine, at=NEW):
+    engine.promise(ADDRESS, ts(at), ts(0), ts(0))
+
+
+def promises(tmp_path):
+    return list((tmp_path / "sda" / "tmp").iterdir())
+
+
+def test_a_promise_is_durable_with_the_directories_that_its_write_will_find_made(tmp_path):
+    fs = effects_of(tmp_path, promise)
+    name = f"promise-{ADDRESS.hash_hex}"
+    assert fs.index("write", name) < fs.index("sync", name)
+    assert fs.index("write", name) < fs.index("sync directory", "/sda/tmp")
+    synced = [event[1].removeprefix(str(tmp_path)) for event in fs.events if event[0] == "sync directory"]
+    assert synced == ["/sda", "/sda/objects", "/sda", "/sda/tmp"]
+
+
+@pytest.mark.parametrize("left", [b"", b"17000", b"\0" * 60], ids=["empty", "cut", "zeros"])
+def test_a_promise_that_a_crash_cut_short_is_replaced_by_the_next(tmp_path, left):
+    engine = make_disk_engine(tmp_path)
+    promise(engine, OLD)
+    promises(tmp_path)[0].write_bytes(left)
+    promise(engine)
+    assert engine.unkept(ADDRESS) == [(ts(NEW), True)]
+
+
+@pytest.mark.parametrize("effect", ["write", "sync"])
+def test_a_promise_that_cannot_be_stored_holds_nobody_off(tmp_path, effect):
+    fs = RecordingFs(fail={effect: OSError(errno.ENOSPC, "full")})
+    with pytest.raises(InsufficientStorage):
+        promise(make_disk_engine(tmp_path, fs=fs))
+    assert promises(tmp_path) == []
+
+
 def test_a_deferred_row_is_synced_with_its_directories(tmp_path):
     from objstore.storage.pending import DeferredUpdate
 
