@@ -52,6 +52,12 @@ def is_conditional(request: Request) -> bool:
     return CONDITION in request.environ or not request.environ.keys().isdisjoint(map(environ_key, OF_WRITES))
 
 
+def may_be_stored(write: Write) -> bool:
+    """Of a promised write that came too late for most: whether a primary has it, or has not said that it has not."""
+    is_open = any(node.index is not None for node in write.replicas.unanswered)
+    return is_open or any(is_success(reply.status) for reply in write.replies)
+
+
 class Turn(NamedTuple):
     """When a write may come. may_only_create: each of the servers judges that."""
 
@@ -167,6 +173,6 @@ class Comparison:
             written = write(turn)
             if not turn.is_promised or written.status not in TOO_LATE:
                 return turn.stamp, written
-            if any(is_success(reply.status) for reply in written.replies):
-                break  # Somebody has it: nobody can say whether it will be seen.
+            if may_be_stored(written):
+                break  # Nobody can say whether it will be seen; another look might refuse it for what it has left.
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -16,9 +16,9 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.environ import BEFORE_COMMIT, UPLOAD_FOOTERS, BeforeCommit
 from objstore.http.request import Request
 from objstore.http.response import HTML, Response, page
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
 from objstore.proxy.answers import failure
-from objstore.proxy.compare import TOO_LATE, Comparison, Turn, is_conditional
+from objstore.proxy.compare import TOO_LATE, Comparison, Turn, is_conditional, may_be_stored
 from objstore.proxy.container_deletion import ContainerDeletions
 from objstore.proxy.object_change import NO_BODY, Change, Changes
 from objstore.proxy.services import Services
@@ -125,9 +125,8 @@ class ObjectPuts:
         status = upload.finish({**footers, **dict(turn.headers)}, is_promised=turn.is_promised)
         if turn.is_promised and status in TOO_LATE:
             # The body is gone: only the client can send it again.
-            is_stored = any(is_success(reply.status) for reply in upload.write.replies)
             self._doubt(change, change.stamp)
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE if is_stored else HTTPStatus.CONFLICT)
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
         return self._stored(change, change.stamp, upload.write, etag)
 
     def _opened(self, change: Change, length: int | None) -> tuple[Change, Upload]:

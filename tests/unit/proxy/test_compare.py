@@ -8,6 +8,7 @@ import pytest
 from objstore.http.environ import CONDITION
 from objstore.http.response import page
 from objstore.proxy import compare
+from objstore.runtime import green
 from objstore.runtime.several import several
 from objstore.wire.promise import PROMISE
 from tests.support.storage_nodes import StorageNodes
@@ -169,6 +170,36 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
         patch.setattr(compare.Comparison, "carry_out", lambda self, fixed, write: self.admit(fixed) and page(503))
         assert write(proxy, f"{container}/o", "small", if_none_match="*") == 503
     assert write(proxy, f"{container}/o", "small", if_none_match="*") == 201
+
+
+@pytest.mark.parametrize("how", ["small", "large", "DELETE"])
+def test_a_write_that_a_silent_server_may_have_is_not_refused(tmp_path, how):
+    """Two have lost their promise. The third stores it, and its answer is late."""
+    with StorageNodes(tmp_path, nodes=3, consistency="strong", **FAST) as nodes:
+        proxy, over = nodes.proxy(), green.Future()
+        path = f"{proxy.new_container()}/o"
+        proxy.put(path, body=OLD)
+
+        def meddling(node, app):
+            def serve(environ, start_response):
+                method = environ["REQUEST_METHOD"]
+                answer = app(environ, start_response)
+                if node and method == PROMISE:
+                    for promise in nodes.device_root(node).glob("*/tmp/promise-*"):
+                        promise.unlink()
+                if not node and method in ("PUT", "DELETE"):
+                    over.wait()
+                return answer
+
+            return serve
+
+        for node in range(3):
+            server = nodes.server(node, "object")
+            server.app = meddling(node, server.app)
+        try:
+            assert write(proxy, path, how, if_match=ETAG) == 503
+        finally:
+            over.set()
 
 
 def test_servers_that_know_no_promises_judge_by_themselves(tmp_path):
