@@ -6,18 +6,9 @@ See doc/formats/names.md. The secrets never change in the life of a cluster; wit
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 
 SUFFIX_LENGTH = 3
-
-short_md5: Callable[[bytes], hashlib._Hash]
-"""For names and metadata. OpenSSL's takes longer to begin than Python's own to finish; some builds lack that one."""
-try:
-    from _md5 import md5 as short_md5  # type: ignore[import-not-found,no-redef]
-except ImportError:
-    short_md5 = partial(hashlib.md5, usedforsecurity=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +29,9 @@ class HashSecrets:
             path = f"{path}/{container}"
             if obj is not None:
                 path = f"{path}/{obj}"
-        return short_md5(self.prefix + path.encode("utf-8", "surrogateescape") + self.suffix).digest()
+        return hashlib.md5(
+            self.prefix + path.encode("utf-8", "surrogateescape") + self.suffix, usedforsecurity=False
+        ).digest()
 
     def hash_path(self, account: str, container: str | None = None, obj: str | None = None) -> str:
         """The digest as 32 lower-case hex digits: the name of its directory."""

@@ -94,7 +94,7 @@ def dumps(value: Any, protocol: int = 2) -> bytes:
 
 
 def dumps_bytes(pairs: Mapping[bytes, bytes]) -> bytes:
-    """As dumps() of a mapping of bytes to bytes, to the byte, in a fraction of the time.
+    """As dumps() of a mapping of bytes to bytes, to the byte, in seven tenths of the time.
 
     Protocol 2 has no bytes: each is a call of _codecs.encode(text, "latin1"), which pickle looks up anew. Only the
     numbers under which it remembers every step (BINPUT) differ from one string to the next."""

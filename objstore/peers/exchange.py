@@ -185,7 +185,7 @@ class Exchange:
     @property
     def connection(self) -> Connection:
         assert self._connection is not None, "the exchange has failed"
-        return self._connection  # type: ignore[return-value]  # cast() is a call, a dozen times for each write.
+        return cast(Connection, self._connection)
 
     @property
     def is_settled(self) -> bool:

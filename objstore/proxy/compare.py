@@ -22,7 +22,7 @@ from itertools import chain, repeat
 from typing import NamedTuple
 
 from objstore.core.conditional import OF_WRITES
-from objstore.core.headers import environ_key, title
+from objstore.core.headers import title
 from objstore.core.timestamp import Timestamp
 from objstore.http.environ import CONDITION, BeforeCommit
 from objstore.http.request import Request
@@ -49,7 +49,7 @@ TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
 def is_conditional(request: Request) -> bool:
-    return CONDITION in request.environ or not request.environ.keys().isdisjoint(map(environ_key, OF_WRITES))
+    return CONDITION in request.environ or any(request.header(name) is not None for name in OF_WRITES)
 
 
 def may_be_stored(write: Write) -> bool:

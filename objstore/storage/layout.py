@@ -44,7 +44,7 @@ class DeviceLayout(NamedTuple):
         return f"{self.path}/{policy_directory('objects', policy_index)}"
 
     def partition(self, policy_index: int, partition: str) -> str:
-        return f"{self.path}/{policy_directory('objects', policy_index)}/{partition}"
+        return f"{self.data(policy_index)}/{partition}"
 
     def object(self, address: ObjectAddress) -> str:
         """The hash directory."""

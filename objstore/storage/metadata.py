@@ -15,12 +15,12 @@ doc/decisions/0004-large-metadata.md. A blob is used only when its checksum is r
 from __future__ import annotations
 
 import errno
+import hashlib
 from collections.abc import Callable
 from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core import pickles
-from objstore.core.hashing import short_md5
 from objstore.core.headers import lowered, title
 from objstore.runtime.fs import Fs
 
@@ -160,7 +160,7 @@ def add_checksum(fs: Fs, fd: int) -> bool:
 
 
 def checksum_of(blob: bytes) -> str:
-    return short_md5(blob).hexdigest()
+    return hashlib.md5(blob, usedforsecurity=False).hexdigest()
 
 
 def _chunks(blob: bytes) -> dict[str, bytes]:

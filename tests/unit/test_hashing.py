@@ -1,8 +1,5 @@
 """core/hashing.py against known digests."""
 
-import subprocess
-import sys
-
 import pytest
 
 from objstore.core.hashing import HashSecrets, partition_of, suffix_of
@@ -20,13 +17,6 @@ SECRETS = HashSecrets(b"pre", b"suf")
 )
 def test_hash_path_of_the_reference_system(names, expected):
     assert SECRETS.hash_path(*names) == expected
-
-
-def test_a_python_without_its_own_md5_has_the_same_digests():
-    script = "import sys; sys.modules['_md5'] = None; from objstore.core.hashing import HashSecrets as H; "
-    script += "print(H(b'pre', b'suf').hash_path('AUTH_test'))"
-    found = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert found.stdout.strip() == SECRETS.hash_path("AUTH_test")
 
 
 def test_partition_takes_the_first_bits():

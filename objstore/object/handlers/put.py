@@ -186,8 +186,7 @@ class PutHandler:
         queued = self._expiries.changed(
             request, path, upload.address, upload.timestamp, size, upload.delete_at_s, old_delete_at_s, footers
         )
-        sent = (lambda name: footers.get(name, request.header(name))) if footers else request.header
-        said = listed(size, headers, sent)
+        said = listed(size, headers, lambda name: footers.get(name, request.header(name)))
         device, policy_index = upload.address.device, upload.address.policy_index
         row = ContainerUpdate("PUT", *path.of_object, policy_index, upload.timestamp, *said, cause=cause_of(request))
         return self._context.updates.send(device, policy_index, [*queued, Report(row, replicas)], is_again=is_again)
