@@ -129,3 +129,13 @@ def test_waiting_for_a_lock_ends_in_time(tmp_path):
             task.join()
     with fs.lock(path, 0.01):
         pass
+
+
+def test_a_new_file_is_synced_with_its_directory_in_one_wait(tmp_path, monkeypatch):
+    waits = []
+    monkeypatch.setattr(
+        "objstore.runtime.green_fs.sync_all", lambda fds, **_: waits.append({os.fstat(fd).st_ino for fd in fds})
+    )
+    path = tmp_path / "new"
+    GreenFs().create_file(str(path), b"content")
+    assert (path.read_bytes(), waits) == (b"content", [{path.stat().st_ino, tmp_path.stat().st_ino}])
