@@ -54,7 +54,7 @@ def is_conditional(request: Request) -> bool:
 
 def may_be_stored(write: Write) -> bool:
     """Of a promised write that came too late for most: whether a primary has it, or has not said that it has not."""
-    is_open = any(node.index is not None for node in write.replicas.unanswered)
+    is_open = any(node.index is not None for node in write.replicas.unanswered | write.replicas.erred)
     return is_open or any(is_success(reply.status) for reply in write.replies)
 
 

@@ -37,6 +37,8 @@ class Replicas:
         """Of each replica, once started."""
         self.unanswered: set[Node] = set()
         """Nodes that have a request and never said what became of it: they may do it yet."""
+        self.erred: set[Node] = set()
+        """Nodes that answered 5xx: as a rule before they did it, but a drive may fail or fill up just after."""
         self._caller = caller
         self._faults = faults
         self._plan = plan
@@ -85,6 +87,7 @@ class Replicas:
 
     def refused(self, exchange: Exchange, status: int) -> None:
         """A node answered 5xx."""
+        self.erred.add(exchange.node)
         self._faults.refused(exchange.node, status)
         self.happened(exchange.slot, Event.FAILED)
 

@@ -172,9 +172,10 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
     assert write(proxy, f"{container}/o", "small", if_none_match="*") == 201
 
 
+@pytest.mark.parametrize("third", ["silent", "507 Insufficient Storage"])
 @pytest.mark.parametrize("how", ["small", "large", "DELETE"])
-def test_a_write_that_a_silent_server_may_have_is_not_refused(tmp_path, how):
-    """Two have lost their promise. The third stores it, and its answer is late."""
+def test_a_write_that_one_server_may_have_is_not_refused(tmp_path, how, third):
+    """Two have lost their promise. The third stores it; then its answer is late, or its drive fails."""
     with StorageNodes(tmp_path, nodes=3, consistency="strong", **FAST) as nodes:
         proxy, over = nodes.proxy(), green.Future()
         path = f"{proxy.new_container()}/o"
@@ -183,11 +184,16 @@ def test_a_write_that_a_silent_server_may_have_is_not_refused(tmp_path, how):
         def meddling(node, app):
             def serve(environ, start_response):
                 method = environ["REQUEST_METHOD"]
+                is_third = not node and method in ("PUT", "DELETE")
+                if is_third and third != "silent":
+                    list(app(environ, lambda *_: None))
+                    start_response(third, [("Content-Length", "0")])
+                    return []
                 answer = app(environ, start_response)
                 if node and method == PROMISE:
                     for promise in nodes.device_root(node).glob("*/tmp/promise-*"):
                         promise.unlink()
-                if not node and method in ("PUT", "DELETE"):
+                if is_third:
                     over.wait()
                 return answer
 
