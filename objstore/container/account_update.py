@@ -33,12 +33,21 @@ Send = Callable[[Target, str, list[tuple[str, str]], float], int]
 
 
 class AccountUpdates:
-    """Sends updates, and says once of each account server when it stops taking them. One per process."""
+    """Sends updates, and says once of each account server when it stops taking them. One per process.
+
+    is_strong: whether consistency is. Then a container that rows have revived is left to the updater (reported.py)."""
 
     def __init__(
-        self, send: Send, *, timeout_s: float, unresponsive: UnresponsiveServers, logger: logging.Logger
+        self,
+        send: Send,
+        *,
+        timeout_s: float,
+        unresponsive: UnresponsiveServers,
+        logger: logging.Logger,
+        is_strong: bool = False,
     ) -> None:
         self._send = send
+        self._is_strong = is_strong
         self._timeout_s = min(timeout_s, WAIT_MAX_S)
         self._unresponsive = unresponsive
         self._logger = logger
@@ -58,6 +67,8 @@ class AccountUpdates:
         more_headers: Sequence[tuple[str, str]],
     ) -> list[int | None]:
         """The status each node answered with; None for one that gave no answer, or was not asked."""
+        if self._is_strong and info.is_revived:
+            return [None] * len(nodes)
         headers = [(title(name), value) for name, value in update_of(info).headers().items()]
         headers += [("User-Agent", f"container-server {os.getpid()}"), *more_headers]
         name = f"/{path.account}/{path.container}"

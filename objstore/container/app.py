@@ -56,6 +56,7 @@ def make_app(
         timeout_s=settings.node_timeout,
         unresponsive=unresponsive or UnresponsiveServers(),
         logger=logger,
+        is_strong=cluster.is_strong,
     )
     service = ContainerService(
         node=DatabaseNode.of(KIND, settings, cluster, clock, logger),

@@ -5,6 +5,9 @@ that was away has older counts, and its replicator would bring them to the other
 container goes on reporting until all have acknowledged. A report that only some may have taken puts the columns in
 doubt: if they stayed as they were, a container whose counts come back to them would need no report, and those few
 replicas would keep the wrong ones for good. See doc/formats/databases.md.
+
+Where consistency is strong, what comes into a deleted container is taken back (proxy/container_deletion.py). Its count
+would bring the container into the account's listing meanwhile, so it is reported only when it has stayed.
 """
 
 from __future__ import annotations

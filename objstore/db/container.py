@@ -78,6 +78,11 @@ class ContainerInfo(NamedTuple):
         return not self.object_count and self.delete_timestamp > self.put_timestamp
 
     @property
+    def is_revived(self) -> bool:
+        """Whether it was deleted, and is there for nothing but its rows."""
+        return bool(self.object_count) and self.delete_timestamp > self.put_timestamp
+
+    @property
     def path(self) -> str:
         """account/container: the name of the container's own shard range."""
         return f"{self.account}/{self.container}"

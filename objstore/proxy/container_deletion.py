@@ -77,9 +77,9 @@ class ContainerDeletions:
                 return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
         # Nobody takes back what is there: then it stays, and so does the container. What was changed since, stands.
         undoing = date._replace(stamp=Timestamp(date.stamp.ticks + 1)) if date.is_final else None
-        self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
-        self._writes.bring_row(request, account, container)
-        return failure(HTTPStatus.CONFLICT)
+        undone = self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
+        is_back = is_success(undone.status) and self._writes.bring_row(request, account, container)
+        return failure(HTTPStatus.CONFLICT if is_back else HTTPStatus.SERVICE_UNAVAILABLE)
 
     def settled(self, request: Request, account: str, container: str) -> ContainerInfo:
         """The container for who wants to put something into it: not while it is about to be deleted."""

@@ -36,6 +36,7 @@ from objstore.proxy.write import Write
 from objstore.runtime import green
 from objstore.wire import account_info, container_info
 from objstore.wire.account_update import AccountUpdate
+from objstore.wire.container_change import ABANDONED_S
 from objstore.wire.lease import LEASE_S, seconds_leased
 from objstore.wire.request import RESERVED_TOO, of_policy
 
@@ -43,7 +44,7 @@ MACHINE_LIFE_S = 5.0
 """A change made through another machine is seen within this time."""
 ABSENT_LIFE_FACTOR = 0.1
 _ENTRIES_AT_MOST = 10_000
-_UNSETTLED_S, _LOOK_INTERVAL_S, _ABANDONED_S = 5.0, 0.05, 60.0
+_UNSETTLED_S, _LOOK_INTERVAL_S = 5.0, 0.05
 _IS_LINK_TO_VERSION = "x-object-sysmeta-versions-symlink"
 _LINK_TARGET = "x-object-sysmeta-symlink-target"
 _CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
@@ -115,7 +116,13 @@ class Infos:
         """Its status, and what its account is to know of it: nothing where there never was one, or nobody knows."""
         place = self._services.container_place(account, container)
         status, headers = self._head(environ, place, "", with_rows=True)
-        return status, None if container_info.known_policy(headers) is None else container_info.row(headers)
+        if container_info.known_policy(headers) is None:
+            return status, None
+        row = container_info.row(headers)
+        if self._is_unsettled(container_info.decode(status, headers)):
+            # What is being taken back would keep it in the account's listing.
+            row = row._replace(object_count=0, bytes_used=0)
+        return status, row
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         found = self._fetch_object(environ, account, container, obj)
@@ -214,7 +221,7 @@ class Infos:
             if green.monotonic() > give_up_s:
                 break
         deleted_at, now = container_info.deleted_at(headers), services.clock.now()
-        if abs(now.seconds - deleted_at.seconds) < _ABANDONED_S:
+        if abs(now.seconds - deleted_at.seconds) < ABANDONED_S:
             return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE)
         stamp = after(deleted_at, now)
         common = [("Host", "localhost"), ("X-Timestamp", stamp.internal), *trace_headers(environ)]

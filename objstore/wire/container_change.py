@@ -37,6 +37,8 @@ OF_METADATA = (title(_KEEPS_TIMESTAMP), "true")
 _FINAL = "x-backend-objstore-final"
 FINAL = (title(_FINAL), "yes")
 CLOSED, OPEN = ("X-Container-Sysmeta-Closed", "yes"), ("X-Container-Sysmeta-Closed", "")
+ABANDONED_S = 60.0
+"""What has not been taken back from a deleted container within this time stays, and so does the container."""
 
 
 def is_closed(headers: Mapping[str, str]) -> bool:

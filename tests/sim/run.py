@@ -24,7 +24,7 @@ from tests.sim.host import HOST, Ended, Stuck, where_everybody_waits
 from tests.sim.judge import violations
 from tests.sim.losses import Losses
 from tests.sim.minds import Minds
-from tests.sim.nodes import DAEMONS, PROXY_SETTINGS, RECONCILER, REPLICATORS, SERVER_SETTINGS
+from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.reads import converse
 from tests.sim.reaped import Reaped
 from tests.sim.troubles import Troubles
@@ -153,13 +153,12 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
 
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
-    PROXY_SETTINGS["consistency"] = "strong"
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # Nobody looks at the counts of the account.
     if "moved" not in names:
         catching_up.RING_KNOWN_S = 0.0  # The rings stay as they are: nobody has to wait until all know them.
     for builder in world.builders.values():
         builder.set_overload(_OVERLOAD)
-    world.start()
+    world.start("strong")
     for node in world.nodes:
         for name in REPLICATORS:
             node.run_pass(name)  # Which marks its disks.

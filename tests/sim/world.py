@@ -62,7 +62,7 @@ class World:
         self.builders = {kind: RingBuilder.create(PART_POWER, 3, 0) for kind in kinds}
         self.proxies: list[Proxy] = []
 
-    def start(self) -> None:
+    def start(self, consistency: str = "available") -> None:
         self.network.install()
         for node in self.nodes:
             node.make()
@@ -77,8 +77,9 @@ class World:
             name = f"p{number}"
             self.directories[name] = self.root / name
             self.directories[name].mkdir()
+        conf = SWIFT_CONF + _SECOND_POLICY * (self.policy_count - 1) + f"[objstore]\nconsistency = {consistency}\n"
         for name, directory in self.directories.items():
-            (directory / "swift.conf").write_text(SWIFT_CONF + _SECOND_POLICY * (self.policy_count - 1))
+            (directory / "swift.conf").write_text(conf)
             self.push_rings(name)
         for node in self.nodes:
             node.start()

@@ -56,6 +56,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.devices import Devices
 from objstore.runtime.netinfo import local_addresses
 from objstore.wire.account_update import OVERRIDE_DELETED
+from objstore.wire.container_change import ABANDONED_S
 
 _log = logging.getLogger("objstore.container-updater")
 AGAIN_PER_PASS = 10
@@ -86,7 +87,7 @@ UpdateJob = ReportContainer | CannotRead
 class ContainerUpdater:
     """ring: gives the account ring of this moment. suppression_s: how long an account that does not acknowledge is left
     alone. is_handoff(device, partition): whether its containers belong on other devices. rank(device, partition): its
-    place among the partition's primaries."""
+    place among the partition's primaries. is_strong: whether consistency is."""
 
     devices: Devices
     databases: Databases
@@ -99,6 +100,7 @@ class ContainerUpdater:
     is_handoff: Callable[[str, int], bool] = lambda device, partition: False
     rank: Callable[[str, int], int] = lambda device, partition: 0
     name: str = "container-updater"
+    is_strong: bool = False
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
     _again_left: int = field(default=0, init=False)
 
@@ -177,6 +179,8 @@ class ContainerUpdater:
         if not needs_report(info) and not job.is_again:
             self._remember(job.device, job.location, job.before, now_s)
             return {"no_changes": 1}
+        if self.is_strong and info.is_revived and not _is_abandoned(job.location, now_s):
+            return {"suppressed": 1}
         if self._suppressed_until.get(info.account, 0.0) > self.clock.monotonic():
             return {"suppressed": 1}
         successes, replicas = self._report(info)
@@ -235,7 +239,14 @@ def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUp
         seen=Seen(again_s=settings.tell_again_after, settled_s=_settled_s(settings.recon_directory)),
         is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
         rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),
+        is_strong=cluster.is_strong,
     )
+
+
+def _is_abandoned(location: Location, now_s: float) -> bool:
+    """Whether a database has been left alone for so long that nothing will be taken back from it."""
+    found = look(location)
+    return found is not None and abs(now_s - found.newest_ns / 1e9) >= ABANDONED_S
 
 
 def _settled_s(recon_directory: Path) -> float:

@@ -31,14 +31,14 @@ class Accounts:
         return 503 if node.port in self.failing else 201
 
 
-def make(tmp_path, accounts, interval="0.01", **options):
+def make(tmp_path, accounts, interval="0.01", is_strong=False, **options):
     (tmp_path / "sdb1").mkdir(exist_ok=True)
     pairs = {"devices": str(tmp_path), "mount_check": "no", "fallocate_reserve": "0", "report_interval": interval}
     settings, problems = ContainerServerSettings.from_pairs(pairs)
     assert not problems
     app = make_app(
         settings,
-        Cluster(tmp_path, SECRETS, POLICIES, Limits()),
+        Cluster(tmp_path, SECRETS, POLICIES, Limits(), is_strong),
         SimClock(),
         send=accounts,
         account_nodes=lambda account: NODES,
@@ -48,9 +48,9 @@ def make(tmp_path, accounts, interval="0.01", **options):
     return app
 
 
-def put_row(app, name, at):
+def put_row(app, name, at, path=PATH):
     row = {"x-timestamp": f"17000000{at:02d}.00000", "x-size": "1", "x-content-type": "a/b", "x-etag": "e"}
-    assert call(app, "PUT", f"{PATH}/{name}", row).status == 201
+    assert call(app, "PUT", f"{path}/{name}", row).status == 201
 
 
 def until(condition):
@@ -138,3 +138,18 @@ def test_interval_0_reports_nothing(tmp_path):
     put_row(app, "a", 10)
     green.sleep(0)
     assert accounts.told == []
+
+
+@pytest.mark.parametrize(("is_strong", "counts"), [(False, {"1"}), (True, set())], ids=["available", "strong"])
+def test_a_deleted_container_with_a_row_that_may_be_taken_back_is_not_reported(tmp_path, is_strong, counts):
+    """Neither for the row, nor for a PUT that came before the deletion. Another container shows that it was due."""
+    accounts, other = Accounts(), "/sdb1/7/AUTH_a/other"
+    app = make(tmp_path, accounts, is_strong=is_strong)
+    assert call(app, "PUT", other, {"x-timestamp": "1700000001.00000"}).status == 201
+    assert call(app, "DELETE", PATH, {"x-timestamp": "1700000005.00000"}).status == 204
+    put_row(app, "late", 10)
+    early = {"x-timestamp": "1700000002.00000", "x-backend-objstore-final": "yes", **ACCOUNT}
+    assert call(app, "PUT", PATH, early).status == 202
+    put_row(app, "o", 11, other)
+    until(lambda: any(target.endswith("/other") for _, target, _ in accounts.told))
+    assert {count for _, target, count in accounts.told if target.endswith("/c")} == counts

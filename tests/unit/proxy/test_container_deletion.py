@@ -129,6 +129,25 @@ def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machi
     assert machines[1].get(CONTAINER).headers[COLOUR] == "blue"
 
 
+def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(strong_nodes, machines, at_look, monkeypatch):
+    """What came too late may yet be taken back, and then the container is gone."""
+    monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
+
+    def too_late():
+        send_row(machines[1])
+        strong_nodes.refuses = lambda kind, node, environ: (kind, environ["REQUEST_METHOD"]) == ("container", "PUT")
+
+    at_look(3, too_late)
+    assert machines[0].delete(CONTAINER).status == 503
+
+
+def test_what_is_to_be_taken_back_does_not_keep_it_in_the_listing_of_its_account(machines, monkeypatch):
+    bring_row = ContainerWrites.bring_row
+    monkeypatch.setattr(ContainerWrites, "bring_row", lambda *args: send_row(machines[1]) or bring_row(*args))
+    assert machines[0].delete(CONTAINER).status == 204
+    assert json.loads(machines[1].get("/v1/AUTH_a?format=json").body) == []
+
+
 def test_who_is_to_take_something_back_does_not_wait_for_those_who_wait_for_that(strong_nodes, machines, monkeypatch):
     monkeypatch.setattr(info, "_UNSETTLED_S", 60.0)
     first, second = machines
@@ -207,7 +226,7 @@ def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(
     send_row(second)
     # Who has put the object may yet take it back.
     assert [second.get(CONTAINER).status, second.delete(CONTAINER).status] == [503, 503]
-    monkeypatch.setattr(info, "_ABANDONED_S", 0.0)
+    monkeypatch.setattr(info, "ABANDONED_S", 0.0)
     assert [row["name"] for row in json.loads(second.get(CONTAINER).body)] == ["o"]
     looked = second.app.infos.container_with_rows({}, "AUTH_a", "c")
     assert looked.exists and not looked.was_deleted

@@ -117,6 +117,27 @@ def test_an_account_that_could_not_be_told_is_left_alone_for_a_while(tmp_path, c
     assert run(the_pass).counts["success"] == 3
 
 
+@pytest.mark.parametrize(
+    ("is_strong", "age_s", "is_told"),
+    [(False, 2, True), (True, 2, False), (True, 58, False), (True, 62, True), (True, -3600, True)],
+)
+def test_what_came_into_a_deleted_container_is_reported_when_it_has_stayed(tmp_path, clock, is_strong, age_s, is_told):
+    """Until then its proxy may take it back, and the account must not list the container meanwhile."""
+    broker = make_container(tmp_path)
+    broker.delete(time_of(5))
+    broker.add(row("late"))
+    assert broker.info().is_revived
+    changed_s = look(broker.database.location).newest_ns / 1e9
+    accounts = Accounts()
+    the_pass = updater(tmp_path, accounts, clock, is_strong=is_strong)
+    clock.seconds = changed_s + age_s
+    run(the_pass)
+    assert bool(accounts.told) == is_told
+    clock.seconds = changed_s + 62
+    run(the_pass)
+    assert sorted(accounts.counts()) == [(node, "AUTH_v/c", "1") for node in range(3)]
+
+
 def test_what_was_heard_is_told_again_when_it_is_four_times_as_old(tmp_path, clock):
     """An account replicator may bring older counts after the report, and nobody can tell them from newer ones."""
     make_container(tmp_path).add(row("o"))
