@@ -78,7 +78,8 @@ class StorageNodes:
         """What servers answer 503."""
 
     def __enter__(self):
-        (self.directory / "swift.conf").write_text(SWIFT_CONF)
+        consistency = self.proxy_settings.get("consistency", "available")
+        (self.directory / "swift.conf").write_text(f"{SWIFT_CONF}[objstore]\nconsistency = {consistency}\n")
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
         for node in range(self.node_count):
             (self.device_root(node) / f"sd{node}").mkdir(parents=True)

@@ -2,7 +2,7 @@ import pytest
 
 from objstore.runtime import generations
 from tests.support.peers import ScriptedPeers
-from tests.support.storage_nodes import STRONG, StorageNodes
+from tests.support.storage_nodes import STRONG, StorageNodes, eventually
 
 
 @pytest.fixture
@@ -26,5 +26,7 @@ def machines(strong_nodes, monkeypatch):
     for _ in range(2):
         monkeypatch.setattr(generations, "_shared", None)
         found.append(strong_nodes.proxy())
-    found[0].put("/v1/AUTH_a/c", {"x-container-meta-colour": "blue"})
+    blue = {"x-container-meta-colour": "blue"}
+    # On a busy machine the first databases of servers that have just started may take longer than node_timeout.
+    eventually(lambda: found[0].put("/v1/AUTH_a/c", blue).status in (201, 202), "no container was made")
     return found

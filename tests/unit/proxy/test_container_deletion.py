@@ -26,11 +26,18 @@ def begun(strong_nodes, proxy):
     return task
 
 
-def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, machines):
+def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, machines, at_look, monkeypatch):
+    """The second has a lease, which lasts until its PUT is done, however slow that is."""
     first, second = machines
-    assert second.head(CONTAINER).status == 204  # Which may go by that for a second.
+    with monkeypatch.context() as leasing:
+        leasing.setattr(info, "LEASE_S", 60.0)
+        assert second.head(CONTAINER).status == 204
+    is_put = green.Future()
+    at_look(2, is_put.wait)
     deleting, seen = begun(strong_nodes, first), set()
     assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
+    second.app._services.generations.bump("/AUTH_a/c")
+    is_put.set()
     outcome = green.spawn(lambda: (deleting.join().status, seen.add("over"))[0])
     while "over" not in seen:
         answer = second.get(CONTAINER)
@@ -144,8 +151,9 @@ def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(strong_no
 def test_what_is_to_be_taken_back_does_not_keep_it_in_the_listing_of_its_account(machines, monkeypatch):
     bring_row = ContainerWrites.bring_row
     monkeypatch.setattr(ContainerWrites, "bring_row", lambda *args: send_row(machines[1]) or bring_row(*args))
+    assert [row["name"] for row in json.loads(machines[1].get("/v1/AUTH_a").body)] == ["c"]
     assert machines[0].delete(CONTAINER).status == 204
-    assert json.loads(machines[1].get("/v1/AUTH_a?format=json").body) == []
+    assert json.loads(machines[1].get("/v1/AUTH_a").body) == []
 
 
 def test_who_is_to_take_something_back_does_not_wait_for_those_who_wait_for_that(strong_nodes, machines, monkeypatch):
