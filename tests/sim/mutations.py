@@ -49,7 +49,7 @@ def _lost_on_the_way() -> None:
             return Response(201, {"etag": request.header("etag") or "", "content-type": "text/plain"})
         return stores(self, request)
 
-    PutHandler.__call__ = forgets  # type: ignore[method-assign]
+    PutHandler.__call__ = forgets
 
 
 def _early_removal() -> None:
@@ -66,18 +66,18 @@ def _early_removal() -> None:
 
 def _early_database_removal() -> None:
     """A handoff's database goes whatever the primaries said."""
-    db_replicator.may_remove_handoff = lambda *_, **__: True  # type: ignore[attr-defined]
+    db_replicator.may_remove_handoff = lambda *_, **__: True
 
 
 def _one_is_enough() -> None:
     """One copy of three makes a success."""
-    WriteQuorum.has_success = property(lambda self: self.success_count >= 1)  # type: ignore[assignment,method-assign]
-    WriteQuorum.verdict = lambda self: next((each for each in self._slots if each // 100 == 2), 503)  # type: ignore[method-assign,assignment]
+    WriteQuorum.has_success = property(lambda self: self.success_count >= 1)
+    WriteQuorum.verdict = lambda self: next((each for each in self._slots if each // 100 == 2), 503)
 
 
 def _tombstones_forgotten() -> None:
     """Tombstones are cleaned away at once."""
-    cleanup.CleaningRules.is_reclaimable = lambda self, file: True  # type: ignore[method-assign,assignment]
+    cleanup.CleaningRules.is_reclaimable = lambda self, file: True
 
 
 def _oldest_wins() -> None:
@@ -87,7 +87,7 @@ def _oldest_wins() -> None:
 
 def _unchecked_reads() -> None:
     """Bodies are sent as they are found."""
-    body.BodyChecker.problem = property(lambda self: None)  # type: ignore[assignment,method-assign]
+    body.BodyChecker.problem = property(lambda self: None)
 
 
 def _rows_unsynced() -> None:
@@ -99,29 +99,29 @@ def _rows_unsynced() -> None:
             def __getattr__(self, name: str) -> Any:
                 return (lambda *_: None) if name == "sync_data" else getattr(fs, name)
 
-        return append(self, Hasty(), records, timeout_s)  # type: ignore[arg-type]
+        return append(self, Hasty(), records, timeout_s)
 
-    Tail.append = unsynced  # type: ignore[method-assign]
+    Tail.append = unsynced
 
 
 def _last_row_wins() -> None:
     """The row that comes last counts, however old it is."""
-    rows.merge_object = lambda stored, incoming: incoming  # type: ignore[attr-defined]
+    rows.merge_object = lambda stored, incoming: incoming
 
 
 def _rows_dropped() -> None:
     """A row that no container server takes is not kept."""
-    ContainerUpdates.keep = lambda *_, **__: None  # type: ignore[method-assign]
+    ContainerUpdates.keep = lambda *_, **__: None
 
 
 def _reaped_in_name_only() -> None:
     """The reaper deletes no object."""
-    AccountReaper._delete_objects = lambda *_: 0  # type: ignore[method-assign]
+    AccountReaper._delete_objects = lambda *_: 0
 
 
 def _never_told_again() -> None:
     """Names of a server that was killed before it told of them are nobody's business."""
-    UnreportedRows.run = lambda *_: 0  # type: ignore[method-assign]
+    UnreportedRows.run = lambda *_: 0
 
 
 def _rsync_is_believed() -> None:
@@ -133,12 +133,12 @@ def _rsync_is_believed() -> None:
         failure = self._push(node, device, subject, suffixes, counts)
         return Delivery(counts, frozenset(() if failure else (replica.hash_hex for replica in batch)), failure)
 
-    Deliverer.confirm = believes  # type: ignore[method-assign]
+    Deliverer.confirm = believes
 
 
 def _deleted_before_it_was_moved() -> None:
     """The reconciler deletes the misplaced copy and has made no other."""
-    ContainerReconciler._copy = lambda *_: True  # type: ignore[method-assign]
+    ContainerReconciler._copy = lambda *_: True
 
 
 def _one_answer() -> None:
@@ -149,7 +149,7 @@ def _one_answer() -> None:
             super().__init__(count)
             self.majority = 1
 
-    agreed_read.Agreement = Hasty  # type: ignore[misc]
+    agreed_read.Agreement = Hasty
 
 
 def _clocks_trusted() -> None:
@@ -164,29 +164,29 @@ def _containers_trust_clocks() -> None:
 
 def _accounts_hear_later() -> None:
     """A container's servers say that its account has the row, and leave that to their updaters."""
-    AccountUpdates.send = lambda self, request, path, nodes, info: [201] * len(nodes)  # type: ignore[method-assign]
+    AccountUpdates.send = lambda self, request, path, nodes, info: [201] * len(nodes)
 
 
 def _handoffs_vote() -> None:
     """A write counts as acknowledged by who stands in for a primary."""
     vote = WriteQuorum.vote
-    WriteQuorum.vote = lambda self, slot, status, **_: vote(self, slot, status)  # type: ignore[method-assign]
+    WriteQuorum.vote = lambda self, slot, status, **_: vote(self, slot, status)
 
 
 def _digests_ignored() -> None:
     """A listing is that of whoever is asked."""
-    Digest.has_all_of = lambda *_: True  # type: ignore[method-assign]
+    Digest.has_all_of = lambda *_: True
 
 
 def _promises_forgotten() -> None:
     """A server promises whatever it is asked, and stores what comes."""
-    DiskEngine.promise = lambda *_: None  # type: ignore[method-assign,assignment]
-    Admission.check = lambda *_: None  # type: ignore[method-assign,assignment]
+    DiskEngine.promise = lambda *_: None
+    Admission.check = lambda *_: None
 
 
 def _a_vote_for_an_emptied_disk() -> None:
     """Whoever answers has a vote, whatever became of its disk."""
-    Votes.has = lambda *_: True  # type: ignore[method-assign]
+    Votes.has = lambda *_: True
 
 
 def _a_quorum_less() -> None:
