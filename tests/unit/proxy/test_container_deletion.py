@@ -273,3 +273,29 @@ def test_a_container_that_was_made_anew_since_it_was_closed_is_closed_again(mach
 
     at_look(2, made_anew)
     assert (first.delete(CONTAINER).status, is_closed) == (204, [True])
+
+
+def test_nothing_is_lost_where_another_who_deletes_it_has_opened_it_again(machines, monkeypatch):
+    """As one does whose DELETE fails. Then a machine goes by an open container while this DELETE is done."""
+    monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
+    first, second = machines
+    send, await_leases, seen = ContainerWrites.send, Infos.await_leases, {}
+
+    def sent(self, request, method, *args, **options):
+        if method == "DELETE" and not seen:
+            assert second.post(CONTAINER, {"X-Container-Sysmeta-Closed": ""}).status == 204
+            with monkeypatch.context() as leasing:
+                leasing.setattr(info, "LEASE_S", 60.0)  # However slow the PUT is: the DELETE waits for it.
+                seen["open"] = second.head(CONTAINER).status
+        return send(self, request, method, *args, **options)
+
+    def awaited(write):
+        if list(seen) == ["open"]:
+            seen["put"] = second.put(f"{CONTAINER}/o", body=b"a").status
+        await_leases(write)
+
+    monkeypatch.setattr(ContainerWrites, "send", sent)
+    monkeypatch.setattr(first.app.infos, "await_leases", awaited)
+    assert (first.delete(CONTAINER).status, seen) == (409, {"open": 204, "put": 201})
+    assert (first.get(f"{CONTAINER}/o").body, first.head(CONTAINER).headers[COLOUR]) == (b"a", "blue")
+    assert [row["name"] for row in json.loads(first.get("/v1/AUTH_a").body)] == ["c"]
