@@ -136,13 +136,16 @@ def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machi
     assert machines[1].get(CONTAINER).headers[COLOUR] == "blue"
 
 
-def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(strong_nodes, machines, at_look, monkeypatch):
-    """What came too late may yet be taken back, and then the container is gone."""
+@pytest.mark.parametrize("failing", ["container", "account"])
+def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(
+    strong_nodes, machines, at_look, monkeypatch, failing
+):
+    """What came too late may yet be taken back, and then the container is gone. Or its account does not list it."""
     monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
 
     def too_late():
         send_row(machines[1])
-        strong_nodes.refuses = lambda kind, node, environ: (kind, environ["REQUEST_METHOD"]) == ("container", "PUT")
+        strong_nodes.refuses = lambda kind, node, environ: (kind, environ["REQUEST_METHOD"]) == (failing, "PUT")
 
     at_look(3, too_late)
     assert machines[0].delete(CONTAINER).status == 503
