@@ -16,11 +16,13 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from typing import Any
 
+from objstore.core.condition_keys import applies_to, is_known
 from objstore.core.errors import BadRequest
 from objstore.core.policy_conditions import Condition, Facts, check_variables, read_conditions, single
 from objstore.core.s3_actions import OF_ACCOUNTS, OF_BUCKETS, OF_OBJECTS
@@ -34,27 +36,37 @@ _WHO = frozenset({"Principal", "NotPrincipal"})
 _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
 _EVERYBODY = "*"
-_NOBODY_HERE = ("Service", "Federated")
-"""Services of AWS and identity providers: nobody here is one."""
-_BY_ADDRESS_OR_NAME = frozenset(
+_ACTIONS = OF_OBJECTS | OF_BUCKETS | OF_ACCOUNTS
+_OTHER_PRINCIPAL_TYPES = ("Service", "Federated")
+"""AWS's services and identity providers. No caller here is one of them."""
+_NOT_IN_A_NAME = re.compile(r"\A\.|[,\s]|\$\{")
+"""What no name of an account or a user has: the auth filters reserve it, and variables are not expanded there."""
+_IDENTIFYING_KEYS = frozenset(
     {
         "aws:principalaccount", "aws:principalarn", "aws:principalorgid", "aws:sourceaccount", "aws:sourcearn",
         "aws:sourceip", "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpce", "aws:userid", "aws:username",
-        "s3:dataaccesspointaccount", "s3:dataaccesspointarn", "s3:x-amz-server-side-encryption-aws-kms-key-id",
+        "s3:dataaccesspointaccount", "s3:dataaccesspointarn",
     }
 )  # fmt: skip
-"""A statement for everybody that demands known values of one of these is not public."""
+"""A statement for `*` is not public if it requires fixed values of one of these keys."""
+_SHORTEST_PREFIX = {4: 8, 6: 32}
+"""By IP version. AWS treats a larger network as public, unless its addresses are private."""
+_PRIVATE_IPV6 = IPv6Network("fc00::/7")
+ANONYMOUS = "anonymous"
+"""The value of aws:PrincipalAccount and aws:userid in a request without credentials."""
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
     """What a policy judges. names: of who asks, the account's and the user's (`account:user`); none for an anonymous
-    client. resource: `bucket` or `bucket/key`; '' for what is about no bucket."""
+    client. resource: `bucket` or `bucket/key`; '' for what is about no bucket. is_administrator: returns whether the
+    caller administers the caller's own account."""
 
     names: frozenset[str]
     action: str
     resource: str
     facts: Facts
+    is_administrator: Callable[[], bool] = lambda: False
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +79,8 @@ class _Choice:
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """name: its Sid, or which of the statements it is. principals: names, `*` for everybody. actions: in lower case."""
+    """name: its Sid, or which of the statements it is. principals: names, `*` for everybody. actions: in lower case.
+    unmatched: the principals, as written, that no caller here can be."""
 
     name: str
     allows: bool
@@ -76,10 +89,10 @@ class Statement:
     actions: _Choice
     resources: _Choice
     conditions: tuple[Condition, ...]
+    unmatched: tuple[str, ...] = ()
 
     def fits(self, asked: Asked) -> bool:
-        is_named = _EVERYBODY in self.principals or not self.principals.isdisjoint(asked.names)
-        if is_named == self.is_for_others:
+        if not self._applies_to_caller(asked):
             return False
         action = asked.action.lower()
         if any(matches(pattern, action) for pattern in self.actions.patterns) == self.actions.is_inverted:
@@ -88,11 +101,25 @@ class Statement:
         is_there = any(matches(pattern, asked.resource, fact) for pattern in self.resources.patterns)
         return is_there != self.resources.is_inverted and all(each.holds(asked.facts) for each in self.conditions)
 
+    def _applies_to_caller(self, asked: Asked) -> bool:
+        if _EVERYBODY in self.principals:
+            return not self.is_for_others
+        named = self.principals & asked.names
+        if not self.is_for_others:
+            return bool(named)
+        accounts = {name.partition(":")[0] for name in asked.names if ":" in name}
+        if not named or named - accounts:
+            return not named
+        # NotPrincipal names only the caller's account. AWS requires the account beside each exempt user, so it does not
+        # exempt the other users. On its own it exempts the root user, for whom the account's administrators stand here.
+        has_exempt_users = any(":" in name and name.partition(":")[0] in accounts for name in self.principals)
+        return has_exempt_users or not asked.is_administrator()
+
     @property
     def is_public(self) -> bool:
         if not self.allows or _EVERYBODY not in self.principals:
             return False
-        return not any(each.key in _BY_ADDRESS_OR_NAME and _is_narrow(each) for each in self.conditions)
+        return not any(each.key in _IDENTIFYING_KEYS and _is_narrow(each) for each in self.conditions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,8 +155,9 @@ UNREADABLE = Policy((Statement("cannot be read", False, frozenset({_EVERYBODY}),
 
 @lru_cache(maxsize=256)
 def stored_policy(text: str, bucket: str) -> Policy:
+    """A policy that was accepted once. It may have statements without effect, which earlier releases accepted."""
     try:
-        return read_policy(text, bucket)
+        return _read(text, bucket)
     except BadRequest:
         return UNREADABLE
 
@@ -137,25 +165,27 @@ def stored_policy(text: str, bucket: str) -> Policy:
 @lru_cache(maxsize=256)
 def stored_session_policy(text: str) -> Policy:
     try:
-        return read_session_policy(text)
+        return _read(text, None)
     except BadRequest:
         return UNREADABLE
 
 
 def read_policy(text: str, bucket: str) -> Policy:
     """A policy for a bucket. Raises BadRequest, which says what is wrong with it."""
-    return _read(text, bucket)
+    return _effective(_read(text, bucket))
 
 
 def read_session_policy(text: str) -> Policy:
     """A policy for temporary keys, which may do what it allows and nothing else. Raises BadRequest."""
-    return _read(text, None)
+    return _effective(_read(text, None))
 
 
 def _read(text: str, bucket: str | None) -> Policy:
     """bucket: None for a policy of temporary keys. Raises BadRequest."""
     try:
         content = json.loads(text, object_pairs_hook=_once)
+    except json.JSONDecodeError as error:
+        raise BadRequest(f"Policies must be valid JSON: {_syntax_problem(error)}") from None
     except (ValueError, RecursionError):
         raise BadRequest("Policies must be valid JSON and the first byte must be '{'") from None
     if not isinstance(content, dict):
@@ -171,6 +201,49 @@ def _read(text: str, bucket: str | None) -> Policy:
     if not found or not all(isinstance(each, dict) for each in found):
         raise BadRequest("Missing required field Statement")
     return Policy(tuple(_statement(each, number, bucket) for number, each in enumerate(found, 1)))
+
+
+def _syntax_problem(error: json.JSONDecodeError) -> str:
+    """What is wrong and where. Before Python 3.13 the parser blames the bracket that follows a trailing comma."""
+    text, before = error.doc, error.doc[: error.pos].rstrip()
+    if text.startswith("\ufeff"):
+        return "the text begins with a byte order mark; save it as UTF-8 without one"
+    if before.endswith(",") and text[error.pos : error.pos + 1] in ("]", "}"):
+        error = json.JSONDecodeError("trailing comma", text, len(before) - 1)
+    return f"{error.msg.removesuffix(' at')} at line {error.lineno}, column {error.colno}"
+
+
+def _effective(policy: Policy) -> Policy:
+    """Returns the policy. Raises BadRequest if a part of it can never apply here, because its author relies on it."""
+    for statement in policy.statements:
+        if statement.unmatched:
+            raise BadRequest(
+                f"Invalid principal in policy: {statement.unmatched[0][:128]}. A principal here is an account "
+                "(arn:aws:iam::ACCOUNT:root), a user (arn:aws:iam::ACCOUNT:user/NAME) or *. Temporary credentials "
+                "match the user who requested them."
+            )
+        actions = [action for action in _ACTIONS if _has_action(statement, action)]
+        for condition in statement.conditions:
+            _check_condition(statement, condition, actions)
+    return policy
+
+
+def _has_action(statement: Statement, action: str) -> bool:
+    lower = action.lower()
+    return any(matches(pattern, lower) for pattern in statement.actions.patterns) != statement.actions.is_inverted
+
+
+def _check_condition(statement: Statement, condition: Condition, actions: Sequence[str]) -> None:
+    """actions: those of the statement. Raises BadRequest."""
+    key = condition.key[:64]
+    if not is_known(condition.key):
+        raise BadRequest(f"Policy has an invalid condition key: {key}. Write s3:{key}.")
+    if not condition.wanted:
+        raise BadRequest(f"The condition on {key} has no values.")
+    if not statement.allows and condition.needs_value and not any(applies_to(condition.key, each) for each in actions):
+        raise BadRequest(
+            f"The Deny in {statement.name[:64]} would never apply: no request for its actions has the key {key} here."
+        )
 
 
 def _once(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
@@ -198,14 +271,18 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
         raise BadRequest("Allow with NotPrincipal is not allowed: it would let anonymous clients in.")
     actions = _choice(content, "Action")
     resources = _choice(content, "Resource")
+    principals, unmatched = _principals(
+        content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _EVERYBODY
+    )
     statement = Statement(
         sid if isinstance(sid, str) and sid else f"statement {number}",
         effect == "Allow",
-        _principals(content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _EVERYBODY),
+        principals,
         is_for_others,
         _Choice(tuple(pattern.lower() for pattern in actions.patterns), actions.is_inverted),
         _Choice(tuple(_resource(arn, bucket, resources) for arn in resources.patterns), resources.is_inverted),
         read_conditions(content.get("Condition", {})),
+        unmatched,
     )
     _check_actions(statement, OF_ACCOUNTS if bucket is None else frozenset())
     return statement
@@ -231,27 +308,29 @@ def _texts(content: object, name: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-def _principals(content: object) -> frozenset[str]:
+def _principals(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
+    """Returns the names, and the principals that no caller here can be. Raises BadRequest."""
     if content == _EVERYBODY:
-        return frozenset({_EVERYBODY})
+        return frozenset({_EVERYBODY}), ()
     if not isinstance(content, dict) or not content:
         raise BadRequest("Invalid principal in policy")
     names: set[str] = set()
+    unmatched = []
     for kind, values in content.items():
         texts = _texts(values, "Principal")
-        if kind == "AWS":
-            names.update(name for text in texts if (name := _name_of(text)) is not None)
-        elif kind == "CanonicalUser":
-            names.update(texts)
-        elif kind not in _NOBODY_HERE:
+        if kind != "AWS" and (_EVERYBODY in texts or kind not in ("CanonicalUser", *_OTHER_PRINCIPAL_TYPES)):
             raise BadRequest("Invalid principal in policy")
-        if _EVERYBODY in texts and kind != "AWS":
-            raise BadRequest("Invalid principal in policy")
-    return frozenset(names)
+        for text in texts:
+            name = _name_of(text) if kind == "AWS" else text if kind == "CanonicalUser" else None
+            if name is not None:
+                names.add(name)
+            if name is None or _NOT_IN_A_NAME.search(name):
+                unmatched.append(text)
+    return frozenset(names), tuple(unmatched)
 
 
 def _name_of(text: str) -> str | None:
-    """What the auth filters call a principal; None for one that nobody here can be."""
+    """What the auth filters call a principal; None for one that no caller here can be."""
     if text == _EVERYBODY:
         return text
     found = _IAM_ARN.fullmatch(text)
@@ -305,9 +384,23 @@ def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
 
 
 def _is_narrow(condition: Condition) -> bool:
-    """Whether a condition lets only known callers pass. Networks of 2^24 addresses are nobody in particular."""
+    """Whether a condition admits only a fixed set of callers."""
     if not condition.fixes_value:
         return False
     if condition.key == "aws:sourceip":
-        return all(getattr(network, "prefixlen", 0) >= 8 for network in condition.wanted)
-    return not any("*" in str(wanted) or "?" in str(wanted) for wanted in condition.wanted)
+        return _are_small_networks(condition.wanted)
+    return all(
+        isinstance(wanted, str) and wanted.lower() != ANONYMOUS and not any(mark in wanted for mark in ("*", "?", "${"))
+        for wanted in condition.wanted
+    )
+
+
+def _are_small_networks(wanted: Sequence[object]) -> bool:
+    """Adjacent networks count as one, because many small ones can cover the whole internet."""
+    version_4 = [each for each in wanted if isinstance(each, IPv4Network)]
+    version_6 = [each for each in wanted if isinstance(each, IPv6Network)]
+    if len(version_4) + len(version_6) < len(wanted):
+        return False
+    public_6 = [each for each in version_6 if not each.subnet_of(_PRIVATE_IPV6)]
+    joined: list[IPv4Network | IPv6Network] = [*collapse_addresses(version_4), *collapse_addresses(public_6)]
+    return all(each.prefixlen >= _SHORTEST_PREFIX[each.version] for each in joined)

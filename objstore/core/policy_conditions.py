@@ -3,7 +3,7 @@
     {"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}, "Bool": {"aws:SecureTransport": "true"}}
 
 All operators must hold, of each all keys, of each key one of its values. A key that the request does not have fails a
-condition, but for one that says Not or IfExists. What nobody here could judge is refused when the policy is set.
+condition, but for one that says Not or IfExists. An unknown key or operator is refused when the policy is stored.
 Source: docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html
 """
 
@@ -16,44 +16,29 @@ from ipaddress import IPv6Address, ip_address, ip_network
 from operator import eq, ge, gt, le, lt
 from typing import Any
 
+from objstore.core.condition_keys import (
+    COPY_SOURCE,
+    EXISTING_TAG,
+    OF_EVERY_ACTION,
+    OF_SOME_ACTIONS,
+    REQUEST_TAG,
+    is_known,
+)
 from objstore.core.errors import BadRequest
 from objstore.core.wildcards import Fact, matches, resolved, variables
 
 Facts = Callable[[str], Sequence[str]]
 """The values of a condition key (lower case) in a request; none where it has none."""
 
-JUDGED = frozenset(
-    {
-        "aws:currenttime", "aws:epochtime", "aws:principalaccount", "aws:principalarn", "aws:principaltype",
-        "aws:referer", "aws:resourceaccount", "aws:securetransport", "aws:sourceip", "aws:tokenissuetime",
-        "aws:useragent", "aws:userid", "aws:username", "s3:authtype", "s3:delimiter", "s3:locationconstraint",
-        "s3:max-keys", "s3:prefix", "s3:requestobjecttagkeys", "s3:resourceaccount", "s3:signatureversion",
-        "s3:versionid",
-    }
-)  # fmt: skip
 JUDGED_HEADERS = frozenset(
-    {
-        "x-amz-acl", "x-amz-content-sha256", "x-amz-copy-source", "x-amz-grant-full-control", "x-amz-grant-read",
-        "x-amz-grant-read-acp", "x-amz-grant-write", "x-amz-grant-write-acp", "x-amz-metadata-directive",
-        "x-amz-object-ownership", "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
-        "x-amz-server-side-encryption-customer-algorithm", "x-amz-storage-class", "x-amz-website-redirect-location",
-    }
-)  # fmt: skip
-"""Each is a key as well: s3:x-amz-acl."""
-_JUDGED_PREFIXES = ("s3:existingobjecttag/", "s3:requestobjecttag/")
-_NEVER_THERE = frozenset(
-    {
-        "aws:calledvia", "aws:calledviafirst", "aws:calledvialast", "aws:federatedprovider",
-        "aws:multifactorauthage", "aws:multifactorauthpresent", "aws:principalisawsservice", "aws:principalorgid",
-        "aws:principalorgpaths", "aws:principalservicename", "aws:principalservicenameslist", "aws:requestedregion",
-        "aws:resourceorgid", "aws:resourceorgpaths", "aws:sourceaccount", "aws:sourcearn", "aws:sourceidentity",
-        "aws:sourceorgid", "aws:sourceorgpaths", "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpcarn",
-        "aws:sourcevpce", "aws:viaawsservice", "aws:vpcsourceip", "s3:accessgrantsinstancearn",
-        "s3:accesspointnetworkorigin", "s3:dataaccesspointaccount", "s3:dataaccesspointarn",
-    }
-)  # fmt: skip
-"""Of services, organizations and networks of AWS: no request here has them."""
-_NEVER_THERE_PREFIXES = ("aws:principaltag/", "aws:requesttag/", "aws:resourcetag/")
+    key.removeprefix("s3:") for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if key.startswith("s3:x-amz-")
+)
+"""Request headers that are condition keys as well: x-amz-acl is s3:x-amz-acl."""
+JUDGED = frozenset(key for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if not key.startswith("s3:x-amz-")) - {
+    REQUEST_TAG,
+    EXISTING_TAG,
+}
+"""The keys that may be used as policy variables."""
 
 Compare = Callable[[str, Any], bool]
 Read = Callable[[str], Any]
@@ -99,6 +84,11 @@ class Condition:
         """Whether only requests with one of a few known values pass."""
         return not (self.operator.is_negated or self.may_be_absent or self.each == "all" or self.operator is _NULL)
 
+    @property
+    def needs_value(self) -> bool:
+        """Whether the condition fails for every request that lacks the key."""
+        return not self.holds(lambda key: ())
+
 
 def single(facts: Facts) -> Fact:
     """Facts as variables have them."""
@@ -143,6 +133,8 @@ def _condition(name: str, key: str, values: object) -> Condition:
         text = str(value).lower() if isinstance(value, bool) else str(value)
         if not isinstance(value, str | int | float):
             raise BadRequest(f"Condition {key[:64]} takes strings.")
+        if known == COPY_SOURCE:
+            text = text.removeprefix("/")  # A source may be written with or without it; requests have it without.
         try:
             wanted.append(operator.read(text))
         except ValueError:
@@ -153,11 +145,10 @@ def _condition(name: str, key: str, values: object) -> Condition:
 
 
 def _check_key(known: str, shown: str) -> None:
-    if known in JUDGED or known in _NEVER_THERE or known.removeprefix("s3:") in JUDGED_HEADERS:
-        return
-    if known.startswith((*_JUDGED_PREFIXES, *_NEVER_THERE_PREFIXES)):
-        return
-    raise BadRequest(f"Policy has an invalid condition key, or one that is not judged here: {shown[:64]}")
+    # An earlier release stored header keys without their prefix. Such a policy stays readable; a new one is refused
+    # by bucket_policy.
+    if not is_known(known) and known not in JUDGED_HEADERS:
+        raise BadRequest(f"Policy has an invalid or unsupported condition key: {shown[:64]}")
 
 
 def check_variables(text: str) -> None:

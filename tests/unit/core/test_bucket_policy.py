@@ -45,8 +45,6 @@ SAYS = {
     "a user": (statement(Principal={"AWS": USER}), BOB, True),
     "another user of the account": (statement(Principal={"AWS": "arn:aws:iam::alt:user/eve"}), BOB, None),
     "another account": (statement(Principal={"AWS": ACCOUNT}), ANN, None),
-    "a role, which nobody has": (statement(Principal={"AWS": "arn:aws:iam::alt:role/bob"}), BOB, None),
-    "a service": (statement(Principal={"Service": "logging.s3.amazonaws.com"}), BOB, None),
     "a stranger is no account": (statement(Principal={"AWS": ACCOUNT}), STRANGER, None),
     "denied": (statement(Effect="Deny"), BOB, False),
     "denied to all but one": (statement(Effect="Deny", Principal=None, NotPrincipal={"AWS": USER}), BOB, None),
@@ -165,6 +163,53 @@ def test_a_policy_that_is_refused(text):
         read_policy(text, "b")
 
 
+def denial(**changes):
+    return policy(statement(Effect="Deny", **changes))
+
+
+WITHOUT_EFFECT = {
+    "a role": (denial(Principal={"AWS": "arn:aws:iam::alt:role/bob"}), "role/bob"),
+    "a role beside a user": (denial(Principal={"AWS": [USER + "by", "arn:aws:iam::alt:role/bob"]}), "role/bob"),
+    "an allowed role": (policy(statement(Principal={"AWS": "arn:aws:iam::alt:role/bob"})), "role/bob"),
+    "a session": (denial(Principal={"AWS": "arn:aws:sts::alt:assumed-role/bob/nightly"}), "assumed-role"),
+    "a group": (denial(Principal={"AWS": "arn:aws:iam::alt:group/staff"}), "group/staff"),
+    "a service": (denial(Principal={"Service": "logging.s3.amazonaws.com"}), "logging.s3"),
+    "two accounts in one string": (denial(Principal={"AWS": "alt, test"}), "alt, test"),
+    "a variable as a user": (denial(Principal={"AWS": "arn:aws:iam::alt:user/${aws:username}"}), "username"),
+    "a header without s3:": (denial(Condition={"StringEquals": {"x-amz-acl": "public-read"}}), "s3:x-amz-acl"),
+    "no values": (denial(Condition={"StringEquals": {"aws:Referer": []}}), "no values"),
+    "a key of AWS's networks": (denial(Condition={"StringEquals": {"aws:SourceVpce": "vpce-1"}}), "aws:sourcevpce"),
+    "a key of another action": (denial(Condition={"StringLike": {"s3:prefix": "a*"}}), "s3:prefix"),
+    "a key that must be present": (denial(Condition={"Null": {"aws:PrincipalTag/team": "false"}}), "principaltag"),
+}
+
+
+@pytest.mark.parametrize(("text", "named"), WITHOUT_EFFECT.values(), ids=WITHOUT_EFFECT)
+def test_a_statement_that_can_never_apply_is_refused_but_stays_readable_where_it_was_stored(text, named):
+    with pytest.raises(BadRequest, match=named):
+        read_policy(text, "b")
+    assert stored_policy(text, "b").verdict(Asked(BOB, "s3:GetObject", "b/o", lambda key: ())) is None
+
+
+def test_a_denial_of_everything_outside_a_network_of_aws_applies_to_every_request():
+    assert verdict(denial(Condition={"StringNotEquals": {"aws:SourceVpce": "vpce-1"}})) is False
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('{\n  "Statement": [\n    {},\n  ]\n}', "trailing comma at line 3, column 7"),
+        ('{\r\n  "Statement": [],\r\n}', "trailing comma at line 2, column 18"),
+        ('{\n  "Statement": [\n    {} {}]}', "delimiter at line 3, column 8"),
+        ('{"Statement": "open', "starting at line 1, column 15"),
+        ("\ufeff{}", "byte order mark"),
+    ],
+)
+def test_a_syntax_error_is_reported_with_its_place(text, message):
+    with pytest.raises(BadRequest, match=message):
+        read_policy(text, "b")
+
+
 def test_a_stored_policy_that_makes_no_sense_denies_everything():
     """Who knows whom it was to keep out."""
     found = stored_policy('{"Version": "2050-01-01"}', "b")
@@ -225,6 +270,18 @@ PUBLIC = {
     "not from a network": (statement(Condition={"NotIpAddress": {"aws:SourceIp": "10.0.0.0/8"}}), True),
     "with a condition that anybody meets": (statement(Condition={"StringEquals": {"aws:UserAgent": "x"}}), True),
     "of a pattern of accounts": (statement(Condition={"StringLike": {"aws:PrincipalAccount": "*"}}), True),
+    "of an account": (statement(Condition={"StringEquals": {"aws:PrincipalAccount": "alt"}}), False),
+    "of the anonymous account": (statement(Condition={"StringEquals": {"aws:PrincipalAccount": "anonymous"}}), True),
+    "of the caller's own id": (statement(Condition={"StringEquals": {"aws:userid": "${aws:userid}"}}), True),
+    "of accounts above a number": (statement(Condition={"NumericGreaterThan": {"aws:PrincipalAccount": 0}}), True),
+    "from a site in IPv6": (statement(Condition={"IpAddress": {"aws:SourceIp": "2001:db8::/32"}}), False),
+    "from private IPv6": (statement(Condition={"IpAddress": {"aws:SourceIp": "fd00::/8"}}), False),
+    "from much of IPv6": (statement(Condition={"IpAddress": {"aws:SourceIp": "2000::/8"}}), True),
+    "from all networks": (
+        statement(Condition={"IpAddress": {"aws:SourceIp": [f"{first}.0.0.0/8" for first in range(256)]}}),
+        True,
+    ),
+    "from addresses like a pattern": (statement(Condition={"StringLike": {"aws:SourceIp": "*"}}), True),
 }
 
 
