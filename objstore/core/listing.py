@@ -47,6 +47,13 @@ class Selection:
     reverse: bool = False
     allow_reserved: bool = False
 
+    @property
+    def scope(self) -> tuple[str, str]:
+        """The prefix and the delimiter that take effect."""
+        if self.path is None:
+            return self.prefix, self.delimiter
+        return self.path.rstrip("/") + "/" if self.path else "", "/"
+
 
 class OverLimit(BadRequest):
     """A page larger than the cluster gives (412)."""

@@ -58,9 +58,7 @@ def walk(
 
     select: `SELECT name, … FROM table`. where: further conditions after `deleted = 0`, with their values.
     """
-    prefix, delimiter = selection.prefix, selection.delimiter
-    if selection.path is not None:
-        prefix, delimiter = (selection.path.rstrip("/") + "/" if selection.path else ""), "/"
+    prefix, delimiter = selection.scope
     bounds = _bounds(selection, prefix)
     if selection.limit <= 0 or bounds is None:
         return []

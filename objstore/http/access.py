@@ -29,6 +29,7 @@ from objstore.http.environ import (
     S3Request,
     client_path_of,
 )
+from objstore.http.operations import visible_container
 from objstore.http.request import Request
 from objstore.http.response import Response
 
@@ -60,6 +61,18 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     return response
 
 
+def side_effect_denial(request: Request, acl: str | None) -> Response | None:
+    """Authorizes a side effect that the Swift API treats as part of another request, but that has an action of its own
+    in S3. request: describes the side effect. Containers without S3 access settings keep the Swift API's rule."""
+    return None if _access_settings(request.environ, None) is None else denial(request, acl)
+
+
+def policy_denial(request: Request) -> Response | None:
+    """Refuses what the system is about to do for a client if the bucket's policy denies it to that client."""
+    access = _access_settings(request.environ, None) if AUTHORIZE in request.environ else None
+    return None if access is None else bucket_rules.Evaluation(request, access).denial_by_policy()
+
+
 _NOTHING = BucketAccess()
 
 
@@ -69,7 +82,7 @@ def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAcce
     path = client_path_of(environ)
     if path is None or path.account is None or path.container is None:
         return None
-    bucket = bucket_rules.visible_container(path.container)
+    bucket = visible_container(path.container)
     if info is None or bucket is not path.container:
         infos: InfoService | None = environ.get(INFO)
         info = None if infos is None else infos.container(environ, path.account, bucket)

@@ -1,25 +1,23 @@
-"""Authorization by the access settings of a bucket: policy, ACL of S3, public access block, ownership.
+"""Authorization by the access settings of a bucket: its policy, its S3 ACL, the public access block and ownership.
 
-Requests of both APIs are evaluated here, by the names that S3's policies have for what they do:
+Requests of both APIs are evaluated here as an Operation (http/operations). The rules apply in this order:
 
-    GET, HEAD of an object        s3:GetObject          GET, HEAD of a container    s3:ListBucket
-    PUT, POST, COPY to one        s3:PutObject          PUT of one                  s3:CreateBucket
-    DELETE of one                 s3:DeleteObject       DELETE of one               s3:DeleteBucket
-    with version-id               s3:GetObjectVersion, s3:DeleteObjectVersion; GET ?versions: s3:ListBucketVersions
-    settings of a container       s3:PutBucketAcl, s3:PutBucketVersioning, s3:PutBucketCORS; others s3:PutBucketTagging
-
-In this order: a policy that denies; the auth filter, by the rights of the user and the lists of the Storage API; a
-policy that allows; the bucket's ACL; and, for an object, its own. Before all of it, the policy of temporary keys has to
-allow what they are used for.
+1. The policy of temporary credentials must allow every permission of the operation.
+2. A Deny in the bucket's policy refuses the operation if it applies to any permission.
+3. The auth filter grants it by the user's rights in the account and by the container's read or write list.
+4. Otherwise each permission needs an Allow in the policy or a grant in the bucket's ACL.
+5. A read can also be granted by the object's own ACL.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import partial
 
 from objstore.core import acl as lists
 from objstore.core.bucket_access import (
     BLOCK_PUBLIC_ACLS,
+    ENFORCED,
     IGNORE_PUBLIC_ACLS,
     RESTRICT_PUBLIC_BUCKETS,
     BucketAccess,
@@ -30,74 +28,42 @@ from objstore.core.errors import BadRequest
 from objstore.core.grants import Grants, owner_of
 from objstore.core.grounds import BUCKET_ACL, OBJECT_ACL, POLICY
 from objstore.core.info import ObjectInfo
-from objstore.core.names import RESERVED, text_of
+from objstore.core.names import text_of, wsgi_of
+from objstore.core.operation import GrantedBy, Operation, Permission
 from objstore.core.s3_actions import ABOUT_THE_POLICY, BY_BUCKET_ACL, BY_LISTS, BY_OBJECT_ACL, OWNERS_ALONE
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http.condition_values import ConditionValues
 from objstore.http.environ import (
     ACL,
+    AUTHORIZE,
     GROUND,
-    HIDDEN,
     INFO,
     OWNER,
     REMOTE_USER,
-    S3_REQUEST,
     Authorize,
     Environ,
-    S3Request,
     client_path_of,
 )
 from objstore.http.identity import IDENTITY, Identity
+from objstore.http.operations import operation_of, stored_tags
+from objstore.http.operations import visible_container as visible_container
 from objstore.http.request import Request
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
 
-_OF_OBJECTS = {
-    "GET": "s3:GetObject",
-    "HEAD": "s3:GetObject",
-    "PUT": "s3:PutObject",
-    "POST": "s3:PutObject",
-    "DELETE": "s3:DeleteObject",
-}
-_OF_VERSIONS = {"s3:GetObject": "s3:GetObjectVersion", "s3:DeleteObject": "s3:DeleteObjectVersion"}
-_OF_CONTAINERS = {
-    "GET": "s3:ListBucket",
-    "HEAD": "s3:ListBucket",
-    "PUT": "s3:CreateBucket",
-    "DELETE": "s3:DeleteBucket",
-}
 _OF_ACCOUNTS = {"GET": "s3:ListAllMyBuckets", "HEAD": "s3:ListAllMyBuckets"}
-_SETTINGS = (
-    ("HTTP_X_CONTAINER_READ", "s3:PutBucketAcl"),
-    ("HTTP_X_CONTAINER_WRITE", "s3:PutBucketAcl"),
-    ("HTTP_X_REMOVE_CONTAINER_READ", "s3:PutBucketAcl"),
-    ("HTTP_X_REMOVE_CONTAINER_WRITE", "s3:PutBucketAcl"),
-    ("HTTP_X_CONTAINER_SYSMETA_VERSIONS_", "s3:PutBucketVersioning"),
-    ("HTTP_X_VERSIONS_", "s3:PutBucketVersioning"),
-    ("HTTP_X_HISTORY_LOCATION", "s3:PutBucketVersioning"),
-    ("HTTP_X_CONTAINER_META_ACCESS_CONTROL_", "s3:PutBucketCORS"),
-    ("HTTP_X_REMOVE_CONTAINER_META_ACCESS_CONTROL_", "s3:PutBucketCORS"),
-)
-"""Beginnings of headers by which the Storage API changes what S3 has an operation for."""
-_OTHER_SETTING = "s3:PutBucketTagging"
 _BY_OWNERS_KEY = ".wsgi."
-"""Begins what middleware/signed_scope leaves as the user."""
-
-
-def visible_container(container: str) -> str:
-    """The container whose owner decides about this one: of a hidden one (NUL, a kind, NUL, a name) the one it is kept
-    for."""
-    return container.rpartition(RESERVED)[2] if container.startswith(RESERVED) else container
+"""The prefix of the user name that middleware/signed_scope sets."""
+_ANY_KEYSTONE_USER = "*:*"
 
 
 def is_by_owners_key(environ: Environ) -> bool:
-    """Whether a temporary URL or a form asks, signed with a key of the account: its owner has let others do this."""
+    """Whether the request comes through a temporary URL or a form that was signed with a key of the account."""
     return (environ.get(REMOTE_USER) or "").startswith(_BY_OWNERS_KEY)
 
 
 def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
-    """Who asks, as ACLs and policies name it: the account, the user (`account:user`), and further groups. Nothing for
-    an anonymous client. owner: of the container."""
+    """The caller as ACLs and policies name it: the account, the user (`account:user`) and further groups. An anonymous
+    client has no names. owner: the account that owns the container."""
     if is_by_owners_key(environ):
         return (owner,)
     identity: Identity | None = environ.get(IDENTITY)
@@ -109,23 +75,18 @@ def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
 
 
 def denial_by_session(request: Request, policy: Policy) -> Response | None:
-    """For who has signed with temporary keys. policy: all that they may do."""
+    """Refuses a request with temporary credentials unless their policy allows it."""
     path = client_path_of(request.environ)
     if path is not None and path.container is not None:
         return Evaluation(request, BucketAccess()).denial_by_session(policy)
     owner = owner_of(path.account or "") if path is not None else ""
-    names = names_of(request.environ, owner)
-    values = ConditionValues(request, request.environ.get(S3_REQUEST), _user_among(names), owner, "", dict)
-    asked = Asked(frozenset(names), _OF_ACCOUNTS.get(request.method, ""), "", values)
-    return None if policy.verdict(asked) else _forbidden(request)
+    names, action = names_of(request.environ, owner), _OF_ACCOUNTS.get(request.method, "")
+    values = ConditionValues(request.environ, names, owner, {}, dict)
+    return None if policy.verdict(Asked(frozenset(names), action, "", partial(values, action))) else _forbidden(request)
 
 
-def _user_among(names: Iterable[str]) -> str | None:
-    return next((name for name in names if ":" in name), None)
-
-
-class _Unknown(Exception):
-    """Nobody could say what the object is like."""
+class _Unavailable(Exception):
+    """The object's tags or ACL could not be read."""
 
 
 class Evaluation:
@@ -133,51 +94,43 @@ class Evaluation:
 
     def __init__(self, request: Request, access: BucketAccess) -> None:
         environ = request.environ
-        path = client_path_of(environ)
-        assert path is not None and path.account is not None and path.container is not None
         self._request = request
         self._access = access
-        self._path = path
+        self._operation: Operation = operation_of(environ)
+        self._actions = self._operation.actions
         self._stored: ObjectInfo | None = None
-        self._owner = owner_of(path.account)
+        self._owner = owner_of(self._operation.account)
         names = names_of(environ, self._owner)
         self._names = frozenset(names)
-        # What an ACL grants to the owner is for the account's administrators, whom the auth filter knows.
+        # An ACL's grants to the owner are for the account's administrators, whom the auth filter admits.
         self._grantees = self._names - {self._owner}
-        self._bucket = visible_container(path.container)
-        self._key, version = path.obj, ""
-        if self._bucket != path.container and path.obj is not None:
-            self._key, version = _kept_name(path.obj)
-        asked: S3Request | None = environ.get(S3_REQUEST)
-        self._asked = asked if asked is not None and self._is_about(asked) else None
-        self._actions = self._named_actions(is_version=version != "")
-        self._values = ConditionValues(request, asked, _user_among(names), self._owner, version, self._object_headers)
+        self._values = ConditionValues(environ, names, self._owner, self._operation.values, self._object_headers)
 
     def denial(self, authorize: Authorize, acl: str | None) -> Response | None:
-        """acl: the container's list of the Storage API for what is asked."""
+        """Applies all rules of the bucket. acl: the container's read or write list, whichever the request needs."""
         try:
             return self._denial(authorize, acl)
-        except _Unknown:
+        except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
     def denial_by_policy(self) -> Response | None:
-        """For who was let in before, whatever else the container says."""
+        """Applies only the policy's Deny statements, for a request that is authorized otherwise."""
         try:
             return None if _denying(self._decisive(self._access.policy)) is None else _forbidden(self._request)
-        except _Unknown:
+        except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
     def denial_by_session(self, policy: Policy) -> Response | None:
-        """For who may do no more than a policy allows."""
+        """Refuses the request unless the policy allows every permission."""
         try:
             statements = self._decisive(policy)
             is_allowed = None not in statements and _denying(statements) is None
             return None if is_allowed else _forbidden(self._request)
-        except _Unknown:
+        except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _denial(self, authorize: Authorize, acl: str | None) -> Response | None:
-        """Raises _Unknown."""
+        """Raises _Unavailable."""
         environ = self._request.environ
         environ[OWNER] = False
         statements = self._decisive(self._access.policy)
@@ -188,101 +141,79 @@ class Evaluation:
         environ[ACL] = self._effective_list(acl) if BY_LISTS.issuperset(self._actions) else None
         denied = authorize(self._request)
         if denied is None:
-            if environ.get(OWNER) or self._asked is None or OWNERS_ALONE.isdisjoint(self._actions):
-                return self._blocked()
+            if environ.get(OWNER) or not self._operation.is_s3 or OWNERS_ALONE.isdisjoint(self._actions):
+                return self._access_list_refusal()
             denied = _forbidden(self._request)
         if denying is not None:
             return denied
-        if None not in statements and self._policy_is_usable():
-            environ[GROUND] = (POLICY, [each.name for each in statements if each is not None])
-            return None
-        if self._is_granted():
-            return None
-        return self._object_denial(denied)
+        return None if self._is_granted(statements) else self._object_denial(denied)
 
-    def _object_headers(self) -> Mapping[str, str]:
-        return self._object().headers if self._path.obj is not None else {}
-
-    # What is asked
-
-    def _is_about(self, asked: S3Request) -> bool:
-        """Whether this is what the S3 client has named, and no request on the way there. A copy of an object onto
-        itself reads it, too; the parts of an upload are read by who writes them."""
-        is_source = self._request.method == "GET" and asked.action == "s3:PutObject"
-        is_source = is_source and HIDDEN not in self._request.environ
-        return (asked.container, asked.obj) == (self._bucket, self._key) and not is_source
-
-    def _named_actions(self, *, is_version: bool) -> tuple[str, ...]:
-        if self._asked is not None:
-            return (self._asked.action,)
-        method, query = self._request.method, self._request.environ.get("QUERY_STRING", "")
-        if self._key is not None:
-            action = _OF_OBJECTS.get(method, "s3:PutObject")
-            return (_OF_VERSIONS.get(action, action) if is_version or "version-id=" in query else action,)
-        if method in ("PUT", "POST"):
-            return self._settings(method)
-        if "versions" in query and "versions" in self._request.query:
-            return ("s3:ListBucketVersions",)
-        return (_OF_CONTAINERS.get(method, _OTHER_SETTING),)
-
-    def _settings(self, method: str) -> tuple[str, ...]:
-        """A PUT or POST of a container may change several things at once."""
-        environ = self._request.environ
-        found = {action for key in environ for prefix, action in _SETTINGS if key.startswith(prefix)}
-        if method == "PUT":
-            found.add("s3:CreateBucket")
-        elif not found or any(key.startswith("HTTP_X_CONTAINER_META_") for key in environ):
-            found.add(_OTHER_SETTING)
-        return tuple(sorted(found))
-
-    # By the policy
+    # The policy
 
     def _decisive(self, policy: Policy | None) -> tuple[Statement | None, ...]:
-        """By what is done."""
-        also = (self._asked.also,) if self._asked is not None and self._asked.also else ()
-        return tuple(self._decisive_of(policy, action) for action in (*self._actions, *also))
+        """The deciding statement for each permission of the operation. Raises _Unavailable."""
+        resource = self._operation.resource
+        return tuple(self._decisive_of(policy, each.action, resource) for each in self._permissions())
 
-    def _decisive_of(self, policy: Policy | None, action: str, *, of_bucket: bool = False) -> Statement | None:
+    def _permissions(self) -> tuple[Permission, ...]:
+        """Raises _Unavailable."""
+        operation = self._operation
+        is_tagged = operation.if_tagged and stored_tags(self._object_headers().get)
+        return operation.permissions + operation.if_tagged if is_tagged else operation.permissions
+
+    def _decisive_of(self, policy: Policy | None, action: str, resource: str) -> Statement | None:
         if policy is None:
             return None
-        resource = self._bucket if of_bucket or self._key is None else f"{self._bucket}/{self._key}"
-        return policy.decisive(Asked(self._names, action, resource, self._values))
+        facts = partial(self._values, action)
+        return policy.decisive(Asked(self._names, action, resource, facts, self._is_administrator))
+
+    def _is_administrator(self) -> bool:
+        """Whether the auth filter takes the caller for an owner of the caller's own account."""
+        prefix = self._operation.account.removesuffix(self._owner)
+        path = wsgi_of(f"/v1/{prefix}{self._values.account}")
+        probe: Environ = {**self._request.environ, "REQUEST_METHOD": "HEAD", "PATH_INFO": path, ACL: None}
+        return probe[AUTHORIZE](Request(probe)) is None and bool(probe.get(OWNER))
 
     def _policy_is_usable(self) -> bool:
-        """A policy for everybody serves the bucket's own account alone, where public buckets are restricted."""
+        """With RestrictPublicBuckets, a public policy grants access only to the bucket's own account."""
         policy = self._access.policy
         if policy is None:
             return False
         is_restricted = RESTRICT_PUBLIC_BUCKETS in self._access.blocks and policy.is_public
         return not is_restricted or self._owner in self._names
 
-    # By ACLs
+    # Grants
 
-    def _effective_list(self, acl: str | None) -> str | None:
-        """The list of the Storage API, as far as public access is not blocked."""
-        if not acl or IGNORE_PUBLIC_ACLS not in self._access.blocks:
-            return acl
-        return ",".join(entry for entry in acl.split(",") if not entry.startswith((lists.REFERRER, lists.LISTINGS)))
-
-    def _is_granted(self) -> bool:
-        grants = self._access.effective(self._access.acl)
-        if grants is None:
+    def _is_granted(self, statements: tuple[Statement | None, ...]) -> bool:
+        """Whether the policy or the bucket's ACL grants each permission. statements: of _decisive(); none denies."""
+        permissions = self._permissions()
+        if any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in permissions):
             return False
-        needed = [BY_BUCKET_ACL.get(action) for action in self._actions]
-        if not all(permission is not None and grants.permits(self._grantees, permission) for permission in needed):
+        if not self._policy_is_usable():
+            statements = (None,) * len(permissions)
+        missing = [each for each, statement in zip(permissions, statements, strict=True) if statement is None]
+        if not missing:
+            self._request.environ[GROUND] = (POLICY, [each.name for each in statements if each is not None])
+            return True
+        grants = self._access.effective(self._access.acl)
+        needed = [
+            BY_BUCKET_ACL.get(self._actions[0] if each.granted_by is GrantedBy.MAIN_GRANT else each.action)
+            for each in missing
+        ]
+        if grants is None or not all(each is not None and grants.permits(self._grantees, each) for each in needed):
             return False
         self._request.environ[GROUND] = (BUCKET_ACL, self._entries(grants, needed))
         return True
 
     def _entries(self, grants: Grants, needed: Iterable[str | None]) -> list[str]:
-        """The grants by which there are these permissions. An owner has some without."""
+        """Describes the grants that give these ACL permissions. An owner has some without a grant."""
         found = (grants.covering(self._grantees, permission) for permission in needed if permission is not None)
         return [f"{each.permission} for {each.grantee}" for each in found if each is not None]
 
     def _object_denial(self, denied: Response) -> Response | None:
-        """The last word has the object's own ACL, where objects have some. That there is no such object is for who may
-        list the bucket. Raises _Unknown."""
-        needed = BY_OBJECT_ACL.get(self._actions[0]) if self._key is not None else None
+        """Lets the object's own ACL decide. Only a caller who may list the bucket learns that the object is missing.
+        Raises _Unavailable."""
+        needed = BY_OBJECT_ACL.get(self._actions[0]) if self._operation.key is not None else None
         if needed is None or self._request.method not in ("GET", "HEAD"):
             return denied
         shows_absence = self._may_list()
@@ -297,54 +228,63 @@ class Evaluation:
         self._request.environ[GROUND] = (OBJECT_ACL, self._entries(grants, (needed,)))
         return None
 
-    def _object(self) -> ObjectInfo:
-        """What is stored under the request's name. Raises _Unknown."""
-        if self._stored is None:
-            path, infos = self._path, self._request.environ.get(INFO)
-            assert path.account is not None and path.container is not None and path.obj is not None
-            if infos is None:
-                raise _Unknown
-            self._stored = infos.object(self._request.environ, path.account, path.container, path.obj)
-        if self._stored.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-            raise _Unknown
-        return self._stored
-
     def _may_list(self) -> bool:
-        statement = self._decisive_of(self._access.policy, "s3:ListBucket", of_bucket=True)
+        statement = self._decisive_of(self._access.policy, "s3:ListBucket", self._operation.bucket)
         if statement is not None:
             return statement.allows and self._policy_is_usable()
         grants = self._access.effective(self._access.acl)
         return grants is not None and grants.permits(self._grantees, BY_BUCKET_ACL["s3:ListBucket"])
 
-    def _blocked(self) -> Response | None:
-        """What the owner may not do while public ACLs are blocked: open the container to everybody by a list."""
-        given = self._request.environ.get("HTTP_X_CONTAINER_READ")
-        is_blocked = self._key is None and BLOCK_PUBLIC_ACLS in self._access.blocks
-        if not given or not is_blocked or self._request.method not in ("PUT", "POST"):
+    # The stored object
+
+    def _object_headers(self) -> Mapping[str, str]:
+        return self._object().headers if self._operation.key is not None else {}
+
+    def _object(self) -> ObjectInfo:
+        """The object or version in the request's path. Raises _Unavailable."""
+        if self._stored is None:
+            environ = self._request.environ
+            path, infos = client_path_of(environ), environ.get(INFO)
+            assert path is not None
+            if infos is None:
+                raise _Unavailable
+            self._stored = infos.object(environ, path.account, path.container, path.obj)
+        if self._stored.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+            raise _Unavailable
+        return self._stored
+
+    # The container's read and write lists
+
+    def _effective_list(self, acl: str | None) -> str | None:
+        """The entries of a list that count under the bucket's ownership and public access block."""
+        if not acl or self._access.ownership == ENFORCED:
             return None
+        if IGNORE_PUBLIC_ACLS not in self._access.blocks:
+            return acl
+        return ",".join(entry for entry in acl.split(",") if not _is_public(entry) and entry != lists.LISTINGS)
+
+    def _access_list_refusal(self) -> Response | None:
+        """Refuses lists that the bucket's settings forbid, also to the owner."""
         try:
-            is_public = bool(lists.parse(lists.clean(text_of(given), for_writing=False)).referrers)
+            cleaned = [lists.clean(text_of(each), for_writing=False) for each in self._operation.access_lists]
         except BadRequest:
-            return None  # The list is refused for what it is.
-        return _forbidden(self._request, "Public access to this container is blocked.") if is_public else None
+            return None  # The handler refuses the malformed list.
+        if self._access.ownership == ENFORCED and any(cleaned):
+            why = "ACLs are disabled for this container (BucketOwnerEnforced). Grant access with a bucket policy."
+            return _forbidden(self._request, why)
+        is_public = any(_is_public(entry) for each in cleaned for entry in each.split(","))
+        if is_public and BLOCK_PUBLIC_ACLS in self._access.blocks:
+            return _forbidden(self._request, "Public access to this container is blocked.")
+        return None
+
+
+def _is_public(entry: str) -> bool:
+    """Whether an entry of a list is about anonymous clients or about every authenticated user."""
+    return entry.startswith(lists.REFERRER) or entry == _ANY_KEYSTONE_USER
 
 
 def _denying(statements: Iterable[Statement | None]) -> Statement | None:
-    for each in statements:
-        if each is not None and not each.allows:
-            return each
-    return None
-
-
-def _kept_name(obj: str) -> tuple[str, str]:
-    """(key, version id) of an object in a hidden container: NUL, the key, NUL, and mostly when it was made."""
-    if not obj.startswith(RESERVED):
-        return obj, ""
-    key, _, at = obj[1:].rpartition(RESERVED)
-    try:
-        return key, Timestamp.parse(at).inverted().normal
-    except InvalidTimestamp:
-        return key, ""
+    return next((each for each in statements if each is not None and not each.allows), None)
 
 
 def _forbidden(request: Request, why: str = "Access was denied to this resource.") -> Response:

@@ -1,125 +1,135 @@
-"""The values that a request has for the condition keys of policies (core/policy_conditions)."""
+"""The values that a request has for the condition keys of policies (core/condition_keys).
+
+Keys about the caller and the connection have the values that AWS gives them on a direct call. Keys about the operation
+come from the parsed Operation, and only for the actions that have them.
+"""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import count, takewhile
-from urllib.parse import parse_qsl
+from datetime import UTC, datetime
 
+from objstore.core.bucket_policy import ANONYMOUS
+from objstore.core.condition_keys import EXISTING_TAG, applies_to
 from objstore.core.grants import arn_of
-from objstore.core.headers import environ_key
+from objstore.core.operation import Values
 from objstore.http.access_keys import Session
-from objstore.http.environ import SESSION, S3Request
-from objstore.http.request import Request
+from objstore.http.environ import REGION, S3_REQUEST, SESSION, Environ, S3Request
+from objstore.http.operations import stored_tags
 
-_SENT_TAG, _STORED_TAG = "s3:requestobjecttag/", "s3:existingobjecttag/"
-_TAGS = "x-object-transient-sysmeta-s3-tags"
-"""An object's tags, as in a URL; further pieces of a long set under -1, -2 (s3/tags)."""
+_DEFAULT_REGION = "us-east-1"
 
 
 @dataclass(frozen=True, slots=True)
 class ConditionValues:
-    """A policy_conditions.Facts.
+    """The condition values of one request.
 
-    asked: what an S3 client has asked for, None for other clients. user: `account:user`, None for an anonymous client.
-    owner: of the bucket. version: of the object, where the request names it by its path. stored: gives the object's
-    headers.
+    names: the caller's names (bucket_rules.names_of); empty for an anonymous client.
+    owner: the account that owns the bucket, as policies name it.
+    of_operation: Operation.values.
+    stored: returns the stored headers of the object.
     """
 
-    request: Request
-    asked: S3Request | None
-    user: str | None
+    environ: Environ
+    names: Sequence[str]
     owner: str
-    version: str
+    of_operation: Values
     stored: Callable[[], Mapping[str, str]]
 
-    def __call__(self, key: str) -> Sequence[str]:
-        if key.startswith("s3:x-amz-"):
-            value = self.s3_header(key[3:])
-        elif key == "s3:requestobjecttagkeys":
-            return tuple(name for name, _ in self._sent_tags())
-        elif key.startswith(_SENT_TAG):
-            return _values(self._sent_tags(), key[len(_SENT_TAG) :])
-        elif key.startswith(_STORED_TAG):
-            return _values(self._stored_tags(), key[len(_STORED_TAG) :])
-        else:
-            read = _READ.get(key)
-            value = read(self) if read is not None else None
-        return () if value is None else (value,)
+    def __call__(self, action: str, key: str) -> Sequence[str]:
+        """With the action bound, this is a policy_conditions.Facts."""
+        read = _READERS.get(key)
+        if read is not None:
+            value = read(self)
+            return () if value is None else (value,)
+        if not applies_to(key, action):
+            return ()
+        if key.startswith(EXISTING_TAG):
+            # Condition keys ignore case and the keys of tags do not, so every tag that could be meant counts.
+            wanted = key.removeprefix(EXISTING_TAG)
+            return tuple(value for name, value in stored_tags(self.stored().get) if name.lower() == wanted)
+        return self.of_operation.get(key, ())
+
+    @property
+    def user(self) -> str | None:
+        """`account:user`. It is None for an anonymous client, and for a temporary URL, which acts as the account."""
+        return next((name for name in self.names if ":" in name), None)
+
+    @property
+    def account(self) -> str | None:
+        """The caller's account; None for an anonymous client."""
+        return (self.user or self.names[0]).partition(":")[0] if self.names else None
 
     def header(self, key: str) -> str | None:
-        value = self.request.environ.get(key)
-        return None if value is None else _text(value)
+        value: str | None = self.environ.get(key)
+        return None if value is None else value.encode("latin-1", "replace").decode("utf-8", "replace")
 
-    def s3_header(self, name: str) -> str | None:
-        value = self.asked.headers.get(environ_key(name)) if self.asked is not None else None
-        return None if value is None else _text(value)
-
-    def parameter(self, name: str, storage_api_name: str) -> str | None:
-        return self.request.query.get(storage_api_name) if self.asked is None else self.asked.query.get(name)
-
-    def part_of_user(self, index: int) -> str | None:
-        return None if self.user is None else self.user.split(":", 1)[index]
-
-    def _sent_tags(self) -> list[tuple[str, str]]:
-        return parse_qsl(self.s3_header("x-amz-tagging") or "", keep_blank_values=True)
-
-    def _stored_tags(self) -> list[tuple[str, str]]:
-        headers = self.stored()
-        further = takewhile(bool, (headers.get(f"{_TAGS}-{index}") for index in count(1)))
-        return parse_qsl("".join([headers.get(_TAGS, ""), *map(str, further)]), keep_blank_values=True)
-
-
-def _values(tags: Sequence[tuple[str, str]], key: str) -> Sequence[str]:
-    """Keys of conditions know no case, those of tags do: any that could be meant counts."""
-    return tuple(value for name, value in tags if name.lower() == key)
-
-
-def _auth_type(values: ConditionValues) -> str | None:
-    if values.asked is None or not values.asked.signature:
-        return None
-    return "REST-QUERY-STRING" if values.asked.is_url else "REST-HEADER"
+    @property
+    def signed_request(self) -> S3Request | None:
+        request: S3Request | None = self.environ.get(S3_REQUEST)
+        return request if request is not None and request.signature else None
 
 
 def _principal_arn(values: ConditionValues) -> str | None:
-    return None if values.user is None else arn_of(values.user)
+    if values.user is not None:
+        return arn_of(values.user)
+    return f"arn:aws:iam::{values.account}:root" if values.names else None
 
 
-def _now(values: ConditionValues) -> str:
-    return str(int(time.time()))
+def _principal_type(values: ConditionValues) -> str:
+    return "User" if values.user is not None else "Account" if values.names else "Anonymous"
 
 
-def _began(values: ConditionValues) -> str | None:
-    session: Session | None = values.request.environ.get(SESSION)
-    return None if session is None else str(session.began_s)
+def _token_issue_time(values: ConditionValues) -> str | None:
+    session: Session | None = values.environ.get(SESSION)
+    return None if session is None else _iso(session.began_s)
 
 
-_READ: Mapping[str, Callable[[ConditionValues], str | None]] = {
-    "aws:currenttime": _now,
-    "aws:epochtime": _now,
-    "aws:principalaccount": lambda values: values.part_of_user(0),
+def _auth_type(values: ConditionValues) -> str | None:
+    request = values.signed_request
+    return None if request is None else "REST-QUERY-STRING" if request.is_url else "REST-HEADER"
+
+
+def _signature_version(values: ConditionValues) -> str | None:
+    request = values.signed_request
+    return None if request is None else request.signature
+
+
+def _content_sha256(values: ConditionValues) -> str | None:
+    request = values.signed_request
+    if request is None:
+        return None
+    return request.headers.get("HTTP_X_AMZ_CONTENT_SHA256", "UNSIGNED-PAYLOAD" if request.is_url else None)
+
+
+def _iso(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+_READERS: Mapping[str, Callable[[ConditionValues], str | None]] = {
+    "aws:currenttime": lambda values: _iso(time.time()),
+    "aws:epochtime": lambda values: str(int(time.time())),
+    "aws:multifactorauthpresent": lambda values: "false" if SESSION in values.environ else None,
+    "aws:principalaccount": lambda values: values.account if values.names else ANONYMOUS,
     "aws:principalarn": _principal_arn,
-    "aws:principaltype": lambda values: "Anonymous" if values.user is None else "User",
+    "aws:principalisawsservice": lambda values: "false" if values.names else None,
+    "aws:principaltype": _principal_type,
     "aws:referer": lambda values: values.header("HTTP_REFERER"),
+    "aws:requestedregion": lambda values: values.environ.get(REGION, _DEFAULT_REGION),
     "aws:resourceaccount": lambda values: values.owner,
-    "aws:securetransport": lambda values: str(values.request.environ.get("wsgi.url_scheme") == "https").lower(),
-    # Of the connection: what a client says about itself in X-Forwarded-For is no address (CVE-2026-21862).
-    "aws:sourceip": lambda values: values.request.environ.get("REMOTE_ADDR") or None,
-    "aws:tokenissuetime": _began,
+    "aws:securetransport": lambda values: str(values.environ.get("wsgi.url_scheme") == "https").lower(),
+    # Only a trusted gateway can change this address; a client's own X-Forwarded-For cannot (CVE-2026-21862).
+    "aws:sourceip": lambda values: values.environ.get("REMOTE_ADDR") or None,
+    "aws:tokenissuetime": _token_issue_time,
     "aws:useragent": lambda values: values.header("HTTP_USER_AGENT"),
-    "aws:userid": lambda values: values.user,
-    "aws:username": lambda values: values.part_of_user(1),
+    "aws:userid": lambda values: values.user or values.account or ANONYMOUS,
+    "aws:username": lambda values: None if values.user is None else values.user.partition(":")[2],
+    "aws:viaawsservice": lambda values: "false",
     "s3:authtype": _auth_type,
-    "s3:delimiter": lambda values: values.parameter("delimiter", "delimiter"),
-    "s3:max-keys": lambda values: values.parameter("max-keys", "limit"),
-    "s3:prefix": lambda values: values.parameter("prefix", "prefix"),
     "s3:resourceaccount": lambda values: values.owner,
-    "s3:signatureversion": lambda values: (values.asked.signature or None) if values.asked is not None else None,
-    "s3:versionid": lambda values: values.version or values.parameter("versionId", "version-id"),
+    "s3:signatureversion": _signature_version,
+    "s3:x-amz-content-sha256": _content_sha256,
 }
-
-
-def _text(value: str) -> str:
-    return value.encode("latin-1", "replace").decode("utf-8", "replace")
+"""One for each of condition_keys.OF_EVERY_ACTION."""

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
+from objstore.core.operation import Permission, Values
 
 if TYPE_CHECKING:
     from objstore.http.body import TransferBody
@@ -84,6 +85,14 @@ KEYRING = "objstore.keyring"
 S3_REQUEST = "objstore.s3_request"
 """S3Request: a client of the S3 API asks, and requests of the pipeline are made to answer it; absent for all others.
 Versions of objects follow S3's rules then (middleware/versioning/s3_objects)."""
+OPERATION = "objstore.operation"
+"""core.operation.Operation: the request as it was before a filter rewrote it (http/operations); absent for most."""
+COPY_SOURCE = "objstore.copy_source"
+"""Text: the source of the copy that this PUT stores, as the condition key s3:x-amz-copy-source has it."""
+COPIES_TAGS = "objstore.copies_tags"
+"""Present if this GET reads the source of a copy that takes the source's tags along."""
+REGION = "objstore.region"
+"""Text: the store's S3 region; absent in a pipeline without the S3 API."""
 TAKES_ROWS = "objstore.takes_rows"
 """True: of a listing that is made or changed on its way, the rows will do for a body (listing_rows.ListingRows)."""
 SESSION = "objstore.session"
@@ -139,22 +148,26 @@ def outcome_of(
 
 
 class S3Request(NamedTuple):
-    """What policies judge about a request of the S3 API that its counterpart in the Storage API does not say.
+    """A request of the S3 API, parsed for authorization (s3/actions).
 
-    action: as policies call it, about this container and object (None: about the container itself); requests that are
-    made on the way about others are judged by their own methods. also: a second one, which a policy must not deny, and
-    must allow where it allows the first; '' for none. headers: x-amz-…, by environ key. signature: its version as the
-    condition key s3:signatureversion has it, '' for none; is_url: it is in the URL.
+    action: the main action, as policies name it. It covers the subrequests on this container and object (None for the
+        container itself). Subrequests on other names are operations of their own.
+    further: the permissions for the request's other effects.
+    headers: the x-amz-… headers that authorization reads, by environ key.
+    signature: the value of the condition key s3:signatureversion, or '' if the request is not signed.
+    is_url: whether the signature is in the URL.
+    values: the condition values that the operation acts on.
     """
 
     action: str
-    also: str
+    further: tuple[Permission, ...]
     container: str | None
     obj: str | None
     query: Mapping[str, str]
     headers: Mapping[str, str]
     signature: str
     is_url: bool
+    values: Values
 
 
 class InfoService(Protocol):

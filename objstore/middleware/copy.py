@@ -19,8 +19,11 @@ from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.headers import OF_AN_ANSWER, environ_key, header_name, is_true, title
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, client_path, quoted, text_of, wsgi_of
+from objstore.core.operation import copy_source_value
 from objstore.http import environ as keys
-from objstore.http.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.environ import Environ, S3Request, StartResponse, WSGIApp, client_path_of
+from objstore.http.operations import requested_version
+from objstore.http.query import only, parameter, without
 from objstore.http.request import Request
 from objstore.http.response import page
 from objstore.http.status import HTTPStatus, is_success
@@ -54,7 +57,6 @@ _NOT_FOR_THE_TARGET = (
 _SOURCE_QUERY = frozenset({"multipart-manifest", "part-number", "symlink", "version-id"})
 _LINK = frozenset({"x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag"})
 """Of a link that is copied as a link: the copy leads where it does."""
-_MANIFEST = "multipart-manifest=get"
 _SYSMETA = "x-object-sysmeta-"
 _NOT_COPIED = OF_AN_ANSWER | {
     "content-type",  # Laid under by itself: an empty one of the client's counts for none.
@@ -138,6 +140,7 @@ class Copy:
             return answer.body
         try:
             put = self._target_environ(environ, path.version, target, answer)
+            put[keys.COPY_SOURCE] = copy_source_value(source.container, source.obj, requested_version(environ))
             shown = _shown(source, answer, put)
         except BaseException:
             answer.close()
@@ -160,18 +163,20 @@ class Copy:
         if "," in environ.get("HTTP_RANGE", ""):
             # The answer would be a multipart body, which nobody wants to store.
             raise _Refused(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, "A copy takes one range.")
-        query = [part for part in environ.get("QUERY_STRING", "").split("&") if part.partition("=")[0] in _SOURCE_QUERY]
-        if _MANIFEST in query:
-            query.append("format=raw")  # A static large object's, in the form in which it can be PUT again.
+        query = only(environ, _SOURCE_QUERY)
+        if _copies_manifest(environ):
+            query += "&format=raw"  # A static large object's, in the form in which it can be PUT again.
         child = child_environ(
             environ,
             "GET",
             source.path(version),
             source=SOURCE,
-            query="&".join(query),
+            query=query,
             headers={"x-newest": "true"},
         )
         child.update({key: environ[key] for key in _OF_THE_SOURCE if key in environ})
+        if _copies_tags(environ):
+            child[keys.COPIES_TAGS] = True
         return child
 
     def _target_environ(self, environ: Environ, version: str, target: _Name, source: SubResponse) -> Environ:
@@ -188,17 +193,14 @@ class Copy:
             put.pop(keys.AUTHORIZE_OVERRIDE, None)
         put["REQUEST_METHOD"] = "PUT"
         put["PATH_INFO"] = target.path(version)
-        query = [part for part in environ.get("QUERY_STRING", "").split("&") if part]
-        put["QUERY_STRING"] = "&".join(
-            part for part in query if part.partition("=")[0] not in (*_SOURCE_QUERY, "heartbeat")
-        )
-        if _MANIFEST in query and is_true(headers.get("x-static-large-object")):
+        put["QUERY_STRING"] = without(environ, (*_SOURCE_QUERY, "heartbeat"))
+        if _copies_manifest(environ) and is_true(headers.get("x-static-large-object")):
             # Its segments are looked at again, with the rights of whoever copies it.
             put["QUERY_STRING"] = "&".join([part for part in (put["QUERY_STRING"], "multipart-manifest=put") if part])
         put["CONTENT_LENGTH"] = length
         put["wsgi.input"] = IteratorInput(source.body, int(length)) if int(length) else BytesInput()
         _lay_under(put, headers, is_fresh=is_true(environ.get("HTTP_X_FRESH_METADATA")))
-        if _MANIFEST in query and "x-object-manifest" in headers:
+        if _copies_manifest(environ) and "x-object-manifest" in headers:
             put.setdefault("HTTP_X_OBJECT_MANIFEST", headers["x-object-manifest"])
         if _is_plain(source):
             put["HTTP_ETAG"] = headers["etag"]  # What is stored must be what was read.
@@ -215,6 +217,18 @@ def _names(environ: Environ, path: ClientPath) -> tuple[_Name, _Name]:
     if Request(environ).has_body():
         raise _Refused(HTTPStatus.BAD_REQUEST, "Copy requests require a zero byte body")
     return _other(environ, "HTTP_X_COPY_FROM", path.account), here
+
+
+def _copies_manifest(environ: Environ) -> bool:
+    return parameter(environ, "multipart-manifest") == "get"
+
+
+def _copies_tags(environ: Environ) -> bool:
+    """Whether the target gets the tags of the source."""
+    s3: S3Request | None = environ.get(keys.S3_REQUEST)
+    if s3 is not None:
+        return s3.headers.get("HTTP_X_AMZ_TAGGING_DIRECTIVE") != "REPLACE"
+    return not is_true(environ.get("HTTP_X_FRESH_METADATA"))
 
 
 def _other(environ: Environ, key: str, account: str) -> _Name:

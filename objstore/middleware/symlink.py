@@ -23,6 +23,8 @@ from objstore.http import capabilities
 from objstore.http import environ as keys
 from objstore.http.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.listing_rows import Row
+from objstore.http.operations import keep_plain_read
+from objstore.http.query import parameter
 from objstore.http.request import Request
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
@@ -151,8 +153,7 @@ class Symlink:
         if not _is_link(answer.header_list):
             start_response(answer.status_line, answer.header_list)
             return answer.body
-        query = environ.get("QUERY_STRING", "")
-        if "symlink" in query and Request(environ).query.get("symlink") == "get":
+        if parameter(environ, "symlink") == "get":
             start_response(answer.status_line, _shown(answer))
             return answer.body
         try:
@@ -356,6 +357,8 @@ def _asked_there(asked: Environ, link: Link, path: ClientPath, next_path: str) -
         child["HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"] = "true"
     if link.is_own_version(path):
         child[keys.AUTHORIZE_OVERRIDE] = True
+    elif link.container and link.obj:
+        keep_plain_read(child)  # A version id in the request named a version of the link, not of its target.
     child.setdefault(keys.SOURCE, SOURCE)
     return child
 

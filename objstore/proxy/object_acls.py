@@ -9,8 +9,8 @@ from objstore.core.bucket_access import OBJECT_ACL, OBJECT_ACLS
 from objstore.core.headers import environ_key, title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.http.bucket_rules import visible_container
 from objstore.http.environ import Environ
+from objstore.http.operations import visible_container
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest

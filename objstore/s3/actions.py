@@ -1,17 +1,20 @@
-"""What policies call the operations of S3, and what else they may judge about a request. Pure.
+"""Parses an S3 request for authorization: its actions, as policies name them, and its condition values.
 
-Whatever an operation asks of the pipeline about its own bucket or object is judged by this name; what it asks about
-others, by what is done to them (http/bucket_rules).
+The result covers the operation's subrequests on its own bucket or object. Subrequests on other names are authorized as
+operations of their own (http/operations).
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import parse_qsl, unquote, unquote_plus
 
+from objstore.core.condition_keys import COPY_SOURCE
 from objstore.core.headers import environ_key
+from objstore.core.operation import GrantedBy, Permission, Values, copy_source_value, tag_values
 from objstore.core.policy_conditions import JUDGED_HEADERS
-from objstore.http.environ import S3Request
+from objstore.http.environ import S3_REQUEST, Environ, S3Request
 from objstore.s3.target import Target
 
 _OF_BUCKETS = {
@@ -66,8 +69,17 @@ _PLAIN = {
     if "" in names
 }
 """Of requests without parameters, by method, and whether they are about a bucket."""
-_HEADERS = frozenset(map(environ_key, (*JUDGED_HEADERS, "x-amz-tagging")))
+_HEADER_KEYS = {environ_key(name): f"s3:{name}" for name in JUDGED_HEADERS}
+"""The condition key of a header, by its environ key."""
+_TAGGING = "HTTP_X_AMZ_TAGGING"
+_HEADERS = frozenset({*_HEADER_KEYS, _TAGGING, "HTTP_X_AMZ_TAGGING_DIRECTIVE"})
 _SETS_ACL = frozenset(key for key in _HEADERS if key.startswith(("HTTP_X_AMZ_ACL", "HTTP_X_AMZ_GRANT_")))
+_PARAMETER_KEYS = {
+    "prefix": "s3:prefix", "delimiter": "s3:delimiter", "max-keys": "s3:max-keys", "versionId": "s3:versionid",
+}  # fmt: skip
+_OF_PARTS = ("HTTP_X_AMZ_CONTENT_SHA256", "HTTP_X_AMZ_COPY_SOURCE")
+_CONTENT_ONLY = {"HTTP_X_AMZ_CONTENT_SHA256"}
+"""The one header of most requests. It describes the signature and not the operation."""
 
 
 def action_of(method: str, target: Target, query: Mapping[str, str]) -> str:
@@ -86,18 +98,78 @@ def s3_request(environ: Mapping[str, Any], target: Target, query: Mapping[str, s
     method: str = environ["REQUEST_METHOD"]
     if query or target.bucket is None:
         action = action_of(method, target, query)
-        is_url = "X-Amz-Signature" in query or "Signature" in query
     else:
-        action, is_url = _PLAIN.get((method, target.key is None), ""), False
-    said = _HEADERS & environ.keys()
-    signature = environ.get("HTTP_AUTHORIZATION", "")[:16]
+        action = _PLAIN.get((method, target.key is None), "")
+    headers = {key: environ[key] for key in _HEADERS & environ.keys()}
+    if "uploadId" in query:
+        # The request that created the upload has stated the rest (multipart/policy_values).
+        headers = {key: value for key, value in headers.items() if key in _OF_PARTS}
+    is_plain = not query and headers.keys() <= _CONTENT_ONLY
     return S3Request(
         action,
-        "s3:PutObjectAcl" if action == "s3:PutObject" and said & _SETS_ACL else "",
+        () if is_plain else _further(action, headers),
         target.bucket if action else None,
         target.key,
         query,
-        {key: environ[key] for key in said},
-        query.get("X-Amz-Algorithm", "AWS") if is_url else signature.partition(" ")[0],
-        is_url,
+        headers,
+        *_signature(environ, query),
+        {} if is_plain else _values(method, query, headers),
     )
+
+
+def amend(environ: Environ, values: Values, *further: Permission) -> None:
+    """Adds what the body of a request says. An operation calls this before its first subrequest."""
+    request: S3Request = environ[S3_REQUEST]
+    environ[S3_REQUEST] = request._replace(values={**request.values, **values}, further=request.further + further)
+
+
+def parse_copy_source(text: str) -> tuple[str, str, str | None]:
+    """Returns (bucket, key, version id) of x-amz-copy-source: [/]bucket/key[?versionId=…], encoded as in a query."""
+    path, found, version = text.partition("?versionId=")
+    bucket, _, key = _text(unquote_plus(path, encoding="latin-1")).removeprefix("/").partition("/")
+    return bucket, key, unquote(version) if found else None
+
+
+def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
+    """The permissions that AWS requires for the headers of PutObject and CreateBucket. The tags of a new object are
+    authorized where they are stored (http/operations), because a copy may take them from its source."""
+    acl = {key: headers[key] for key in _SETS_ACL & headers.keys()}
+    found = []
+    if action == "s3:PutObject" and acl:
+        found.append(Permission("s3:PutObjectAcl", GrantedBy.MAIN_GRANT))
+    if action == "s3:CreateBucket":
+        if acl and acl != {"HTTP_X_AMZ_ACL": "private"}:
+            found.append(Permission("s3:PutBucketAcl"))
+        if headers.get("HTTP_X_AMZ_OBJECT_OWNERSHIP"):
+            found.append(Permission("s3:PutBucketOwnershipControls"))
+    return tuple(found)
+
+
+def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Values:
+    """The request's condition values. A policy sees only those that belong to the action (core/condition_keys)."""
+    values = {key: (_text(headers[name]),) for name, key in _HEADER_KEYS.items() if name in headers}
+    if COPY_SOURCE in values:
+        values[COPY_SOURCE] = (copy_source_value(*parse_copy_source(headers["HTTP_X_AMZ_COPY_SOURCE"])),)
+    for name, key in _PARAMETER_KEYS.items():
+        # HeadBucket has the action of a listing and none of its parameters. An empty max-keys is no limit.
+        if name in query and (method != "HEAD" or name == "versionId") and (query[name] or name != "max-keys"):
+            values[key] = (query[name],)
+    if _TAGGING in headers and "tagging" not in query:
+        return values | tag_values(parse_qsl(headers[_TAGGING], keep_blank_values=True))
+    return values
+
+
+def _signature(environ: Mapping[str, Any], query: Mapping[str, str]) -> tuple[str, bool]:
+    """Returns (version, whether it is in the URL) of the signature that s3/authentication has verified."""
+    authorization: str = environ.get("HTTP_AUTHORIZATION", "")
+    if authorization.startswith("AWS4-"):
+        return "AWS4-HMAC-SHA256", False
+    if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
+        return "AWS4-HMAC-SHA256", True
+    if authorization.startswith("AWS "):
+        return "AWS", False
+    return ("AWS", True) if "AWSAccessKeyId" in query else ("", False)
+
+
+def _text(value: str) -> str:
+    return value.encode("latin-1", "replace").decode("utf-8", "replace")

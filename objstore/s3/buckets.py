@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from objstore.core.names import quoted
+from objstore.core.operation import Permission
 from objstore.core.uploads import is_swifts_container
 from objstore.http import environ as keys
 from objstore.http.environ import BucketNames
@@ -11,6 +12,7 @@ from objstore.http.status import HTTPStatus
 from objstore.s3 import tags
 from objstore.s3.access.new import new_bucket_headers
 from objstore.s3.access.settings import pieces_of
+from objstore.s3.actions import amend
 from objstore.s3.call import Call
 from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
@@ -91,11 +93,14 @@ def _configured(call: Call, body: bytes) -> dict[str, str]:
     others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
     if others:
         raise unserved(f"{', '.join(others)} of a new bucket")
-    _check_location(call, text_in(configuration, "LocationConstraint") or "")
+    location = text_in(configuration, "LocationConstraint") or ""
+    _check_location(call, location)
     sets = configuration.findall("Tags")
     if len(sets) > 1:
         raise S3Error("MalformedXML", "CreateBucketConfiguration has one element Tags at most.")
     wanted = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
+    values = {"s3:locationconstraint": (location,)} if location else {}
+    amend(call.environ, values, *([Permission("s3:PutBucketTagging")] if wanted else []))
     return pieces_of(tags.OF_BUCKET, tags.text(wanted)) if wanted else {}
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
-from urllib.parse import quote, unquote, unquote_plus
+from urllib.parse import quote
 
 from objstore.core.names import quoted
 from objstore.http.response import Response
@@ -14,6 +14,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.subrequest import SubResponse
 from objstore.s3 import checksums, etags, tags
 from objstore.s3.access.new import new_object_headers
+from objstore.s3.actions import parse_copy_source
 from objstore.s3.call import Call
 from objstore.s3.checksums import Checksum
 from objstore.s3.conditions import WriteCondition
@@ -48,19 +49,16 @@ class CopySource:
     @classmethod
     def of(cls, call: Call) -> CopySource:
         """From x-amz-copy-source: [/]bucket/key[?versionId=…], encoded as in a query. Raises S3Error."""
-        text: str = call.environ[SOURCE_HEADER]
-        path, found, version = text.partition("?versionId=")
-        bucket, _, key = unquote_plus(path, encoding="latin-1").removeprefix("/").partition("/")
-        if not bucket or not key or (found and not version):
+        bucket, key, version = parse_copy_source(call.environ[SOURCE_HEADER])
+        if not bucket or not key or version == "":
             raise S3Error(
                 "InvalidArgument", "x-amz-copy-source must say bucket/key.", {"ArgumentName": "x-amz-copy-source"}
             )
-        bucket, key = (part.encode("latin-1", "replace").decode("utf-8", "replace") for part in (bucket, key))
         account = call.account_of(bucket)
         expected = call.environ.get("HTTP_X_AMZ_SOURCE_EXPECTED_BUCKET_OWNER")
         if expected is not None and expected != call.owner_of(account):
             raise S3Error("AccessDenied", f"The source's owner is another than {expected[:80]!r}.")
-        return cls(account, bucket, key, unquote(version) if found else None)
+        return cls(account, bucket, key, version)
 
     @property
     def query(self) -> str:

@@ -51,6 +51,7 @@ class S3:
         self._authentication = Authentication(SeveralAccessKeys(sources), self._settings)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        environ[keys.REGION] = self._settings.location
         bucket = bucket_of_host(environ.get("HTTP_HOST", ""), self._domains)
         if not (is_signed(environ) or self._is_unsigned(environ, bucket)):
             return self._others(environ, start_response)

@@ -15,6 +15,7 @@ import json
 from collections.abc import Iterable
 
 from objstore.core.errors import BadRequest
+from objstore.core.operation import tag_values
 from objstore.http import environ as keys
 from objstore.http.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.errors import status_of
@@ -22,6 +23,7 @@ from objstore.http.request import Request
 from objstore.http.response import JSON, Response, page, plain
 from objstore.http.status import HTTPStatus
 from objstore.s3 import tagging
+from objstore.s3.actions import amend
 from objstore.s3.call import Call, query_of_version
 from objstore.s3.errors import S3Error
 from objstore.s3.settings import S3Settings
@@ -58,6 +60,10 @@ class StorageTags:
 
 def _answer(call: Call) -> Response:
     try:
+        wanted: Tags = {}
+        if call.method != "GET":
+            wanted = _sent(call, OBJECT_TAGS_MAX if call.target.key else BUCKET_TAGS_MAX)
+            amend(call.environ, tag_values(wanted.items()))
         # An anonymous client, and who may not do this, hears what the Storage API says to them.
         seen = call.ask("HEAD", key=call.target.key, query=query_of_version(call.query.get("versionId")))
         seen.discard()
@@ -67,10 +73,8 @@ def _answer(call: Call) -> Response:
         if call.method == "GET":
             return _shown(tagging.object_tags(call)[0] if call.target.key else tagging.bucket_tags(call) or {})
         if call.target.key:
-            wanted = _sent(call, OBJECT_TAGS_MAX)
             tagging.replace_object_tags(call, wanted)
         else:
-            wanted = _sent(call, BUCKET_TAGS_MAX)
             tagging.replace_bucket_tags(call, wanted)
         return _shown(wanted)
     except S3Error as error:

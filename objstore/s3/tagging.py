@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from urllib.parse import urlencode
 
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import joined
-from objstore.http import environ as keys
-from objstore.http.environ import S3Request
+from objstore.core.operation import tag_values
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.s3 import tags
 from objstore.s3.access.settings import authorized_info, store_text
+from objstore.s3.actions import amend
 from objstore.s3.call import VERSION_ID, Call
 from objstore.s3.errors import S3Error
 from objstore.s3.object_changes import change_object, head_object
@@ -43,10 +42,7 @@ def delete_object(call: Call) -> Response:
 
 def replace_object_tags(call: Call, wanted: Tags) -> Mapping[str, str]:
     """The headers that the object had. Raises S3Error."""
-    # Policies have conditions on them, as on those that come with an object.
-    request: S3Request = call.environ[keys.S3_REQUEST]
-    sent = {**request.headers, "HTTP_X_AMZ_TAGGING": urlencode(wanted)}
-    call.environ[keys.S3_REQUEST] = request._replace(headers=sent)
+    amend(call.environ, tag_values(wanted.items()))
     return _change_object(call, wanted)
 
 

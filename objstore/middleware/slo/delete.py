@@ -13,14 +13,18 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 
+from objstore.core.errors import BadRequest
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_behind_a_bucket
 from objstore.http import environ as keys
-from objstore.http.access import denial
+from objstore.http.access import denial, side_effect_denial
 from objstore.http.environ import DeletionService, Environ, InfoService, StartResponse, WSGIApp
 from objstore.http.heartbeat import HeartbeatBody
+from objstore.http.operations import VERSION_PARAMETER
+from objstore.http.query import only
 from objstore.http.request import Request
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus, reason, status_line
@@ -31,7 +35,7 @@ from objstore.middleware.slo.manifest import BrokenManifest, Manifest
 from objstore.middleware.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
 from objstore.middleware.versioning.archive import Unlisted, internal, read_current
 from objstore.middleware.versioning.names import NULL, parse_id
-from objstore.middleware.versioning.objects import asked_id
+from objstore.middleware.versioning.objects import asked_id, at_version, is_enabled, null_version_deletion
 from objstore.middleware.versioning.remaining import is_kept, name_of_version, other_versions
 from objstore.runtime.several import several
 
@@ -89,11 +93,15 @@ class SloDelete:
         infos: InfoService = environ[keys.INFO]
         deletions: DeletionService = environ[keys.DELETIONS]
         info = infos.container(child, path.account, container)
-        # What the expirer deletes it deletes with nobody's rights: the client's are asked here, as for each segment.
-        child["PATH_INFO"] = _path(path, segments[0].name)
-        denied = denial(Request(child), info.write_acl)
-        if denied is not None:
-            return denied
+        # The expirer deletes with the system's rights, so the client's are checked here. A policy may differ by name.
+        for name in names:
+            deletion = {**child, "PATH_INFO": _path(path, name)}
+            denied = denial(Request(deletion), info.write_acl, info)
+            if denied is None and is_enabled(info):
+                # The expirer keeps no version of a segment that was stored before versioning was enabled.
+                denied = side_effect_denial(Request(null_version_deletion(deletion)), info.write_acl)
+            if denied is not None:
+                return denied
         if not deletions.delete_later(child, path.account, container, [name.split("/", 2)[2] for name in names]):
             return page(HTTPStatus.SERVICE_UNAVAILABLE, "The segments could not be queued for deletion; try again.")
         return None
@@ -147,6 +155,10 @@ class SloDelete:
         manifest = _loaded(answer, own_name)
         infos: InfoService = environ[keys.INFO]
         info = infos.container(environ, path.account or "", path.container or "")
+        # Without its segments the object is destroyed, even if the deletion of its manifest is refused afterwards.
+        denied = side_effect_denial(Request(_manifest_deletion(environ, path, asked)), info.write_acl)
+        if denied is not None:
+            raise Unreadable(own_name, denied.status, status_line(denied.status))
         if is_kept(info, asked, is_link=current is not None):
             return manifest, []
         names: dict[str, None] = {}
@@ -194,6 +206,14 @@ class SloDelete:
             report.errors.append((quoted(name), answer.status_line))
 
 
+def _manifest_deletion(environ: Environ, path: ClientPath, version_id: str) -> Environ:
+    """The DELETE of the manifest, at the name under which it is stored."""
+    with suppress(BadRequest):  # The versioning filter refuses a malformed id.
+        if version_id and (at := parse_id(version_id)) is not None:
+            return at_version(environ, path, at)
+    return environ
+
+
 def _current_version(answer: SubResponse) -> Timestamp | None:
     """Of an answer about what stands under a name: the version that it is a link to."""
     return parse_id(answer.headers.get("x-object-version-id", NULL)) if answer.status == HTTPStatus.OK else None
@@ -234,5 +254,4 @@ def _path(path: ClientPath, name: str) -> str:
 
 def _version_query(environ: Environ) -> str:
     """The client's version-id, for the manifest alone."""
-    parts = environ.get("QUERY_STRING", "").split("&")
-    return "&".join(part for part in parts if part.startswith("version-id="))
+    return only(environ, (VERSION_PARAMETER,))

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
-from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.row_etag import split
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.uploads import (
@@ -32,6 +32,7 @@ from objstore.core.uploads import (
 )
 from objstore.http import environ as keys
 from objstore.http.environ import DeletionService, Environ, WSGIApp
+from objstore.http.operations import requested_version
 from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.http.subrequest import call
@@ -69,10 +70,8 @@ class Leftovers:
     def made_by(self, environ: Environ, *, has_versions: bool) -> Made | None:
         """The upload whose object a PUT or DELETE takes the place of; None for any other object. has_versions: of the
         bucket, which keeps all but the null one."""
-        version = [part for part in environ.get("QUERY_STRING", "").split("&") if part.startswith("version-id=")]
-        if has_versions and not version:
-            version = ["version-id=null"]
-        query = "&".join(["symlink=get", *version])
+        version = requested_version(environ) or ("null" if has_versions else "")
+        query = f"symlink=get&version-id={quoted(version)}" if version else "symlink=get"
         answer = call(self._app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
         answer.discard()
         return _made(answer.headers) if answer.is_success else None

@@ -19,6 +19,7 @@ from objstore.http import environ as keys
 from objstore.http.access import denial
 from objstore.http.environ import Environ, StartResponse, WSGIApp
 from objstore.http.listing_rows import Row, rows_of
+from objstore.http.operations import keep_operation
 from objstore.http.request import Request
 from objstore.http.response import Response, page, plain
 from objstore.http.status import HTTPStatus
@@ -182,6 +183,7 @@ class ContainerVersions:
     ) -> Iterable[bytes]:
         request = Request(environ)
         if environ["REQUEST_METHOD"] == "GET" and "versions" in request.query:
+            keep_operation(environ)  # The listing of the current objects below has no `versions` parameter.
             try:
                 return self._list(environ, self._with_totals(environ, start_response, path, info), path, info)
             except BadRequest as error:

@@ -20,6 +20,7 @@ from objstore.http import capabilities
 from objstore.http import environ as keys
 from objstore.http.access import denial
 from objstore.http.environ import Environ, InfoService, StartResponse, WSGIApp, client_path_of
+from objstore.http.operations import keep_operation
 from objstore.http.request import Request
 from objstore.http.response import page
 from objstore.http.status import HTTPStatus
@@ -65,9 +66,11 @@ class VersionedWrites:
     def _object(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, method: str
     ) -> Iterable[bytes]:
-        is_s3 = keys.S3_REQUEST in environ
+        is_s3, asked = keys.S3_REQUEST in environ, asked_id(environ)
+        if asked:
+            keep_operation(environ)  # Below, the version id leaves the query or becomes part of the path.
         is_kept = _has_versions(info) or location_of(info) is not None
-        if method in ("PUT", "POST", "DELETE") and is_kept and not asked_id(environ):
+        if method in ("PUT", "POST", "DELETE") and is_kept and not asked:
             guarded = with_guard(self._app, environ, is_linked=_has_versions(info))
             if guarded is not environ:
                 # Whether a condition holds tells what is there: only who may write hears of it. It is asked before a
@@ -82,12 +85,12 @@ class VersionedWrites:
         if _has_versions(info):
             versions = self._s3_objects if is_s3 else self._objects
             return versions(environ, start_response, path, info)
-        if is_s3 and asked_id(environ) not in ("", NULL):
+        if is_s3 and asked not in ("", NULL):
             return page(HTTPStatus.NOT_FOUND)(environ, start_response)  # Before anything is taken for that version.
         found = location_of(info)
         if found is not None:
             location, mode = found
-            if method in ("PUT", "DELETE") and asked_id(environ) not in ("", NULL):
+            if method in ("PUT", "DELETE") and asked not in ("", NULL):
                 # Versions of this kind are objects with names of their own: the current one is not what is meant.
                 why = "Versions of this container have no ids; they are objects of the container that it names."
                 return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
@@ -95,22 +98,21 @@ class VersionedWrites:
                 return self._legacy.put(environ, start_response, path, info, location)
             if method == "DELETE":
                 return self._legacy.delete(environ, start_response, path, info, location, mode)
-        if "version-id" in environ.get("QUERY_STRING", ""):
-            return self._without_versions(environ, start_response)
+        if asked:
+            return self._without_versions(environ, start_response, asked)
         return self._app(environ, start_response)
 
-    def _without_versions(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+    def _without_versions(self, environ: Environ, start_response: StartResponse, asked: str) -> Iterable[bytes]:
         """version-id where no versions are kept: the null version is what is there."""
-        asked = asked_id(environ)
         try:
-            at = parse_id(asked) if asked else None
+            at = parse_id(asked)
         except BadRequest as error:
             return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
         method = environ["REQUEST_METHOD"]
-        if at is not None or (asked and method in ("PUT", "POST")):
+        if at is not None or method in ("PUT", "POST"):
             return page(HTTPStatus.BAD_REQUEST, "This container keeps no versions.")(environ, start_response)
         answer = call(self._app, environ)
-        shown = [(VERSION_ID, NULL)] if asked and method in ("GET", "HEAD") else []
+        shown = [(VERSION_ID, NULL)] if method in ("GET", "HEAD") else []
         start_response(answer.status_line, [*answer.header_list, *shown])
         return answer.body
 
@@ -119,6 +121,7 @@ class VersionedWrites:
     ) -> Iterable[bytes]:
         if method in ("PUT", "POST"):
             if asks_for_versions(environ):
+                keep_operation(environ)  # Below, these headers become system metadata.
                 return self._containers.change(environ, start_response, path, self._info(environ, path))
         elif method in ("GET", "HEAD"):
             return self._containers.read(environ, start_response, path, self._info(environ, path))

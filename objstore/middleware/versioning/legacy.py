@@ -25,7 +25,7 @@ from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
 from objstore.core.quota import NO_QUOTA, Room, Usage
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http import environ as keys
-from objstore.http.access import denial
+from objstore.http.access import denial, policy_denial
 from objstore.http.environ import Environ, InfoService, StartResponse, WSGIApp
 from objstore.http.listing_rows import Row
 from objstore.http.request import Request
@@ -186,6 +186,7 @@ class LegacyVersions:
             if is_deleted(str(row.get("content_type", ""))) or time in own_times:
                 passed.append(version)
                 continue
+            _check_policy(environ, version)
             found = read_current(self._app, environ, version)
             if found.status == HTTPStatus.NOT_FOUND:
                 found.discard()  # Its row is behind the times.
@@ -225,6 +226,14 @@ class LegacyVersions:
             yield from listed(self._app, environ, path, container, legacy_prefix(path.obj or ""), reverse=True)
         except Unlisted:
             raise _Refused(_unavailable("The versions could not be listed.")) from None
+
+
+def _check_policy(environ: Environ, version: str) -> None:
+    """Restoring a version reads it and deletes it from its container, whose policy may deny that. Raises _Refused."""
+    for method in ("GET", "DELETE"):
+        denied = policy_denial(Request(internal(environ, method, version)))
+        if denied is not None:
+            raise _Refused(denied)
 
 
 def _path(path: ClientPath, location: str, name: str) -> str:

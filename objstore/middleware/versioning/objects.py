@@ -19,8 +19,10 @@ from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.http import environ as keys
-from objstore.http.access import denial
+from objstore.http import query
+from objstore.http.access import denial, side_effect_denial
 from objstore.http.environ import Environ, StartResponse, WSGIApp
+from objstore.http.operations import VERSION_PARAMETER, requested_version, sets_expiry
 from objstore.http.request import Request
 from objstore.http.response import Response, page, plain
 from objstore.http.status import HTTPStatus
@@ -200,6 +202,8 @@ class ObjectVersions:
         if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
             raise Refused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
         self._admit(environ, info)
+        # Every reader of the object will see the version's content, so the client must be allowed to read it.
+        _check_side_effect({**at_version(environ, path, at), "REQUEST_METHOD": "GET"}, info.read_acl)
         version = self.stored(environ, path, at)
         if version is None or version.is_marker:
             raise Refused(_text(HTTPStatus.NOT_FOUND, "The specified version does not exist"))
@@ -214,6 +218,11 @@ class ObjectVersions:
     ) -> Iterable[bytes]:
         if asked:
             raise BadRequest("POST takes no version-id: only the current version's metadata can be changed.")
+        if keys.S3_REQUEST not in environ and sets_expiry(environ) and is_enabled(info):
+            self._admit(environ, info)
+            if self.current(environ, path).is_plain:
+                # A DELETE would keep this object as a version, but its expiry destroys it.
+                _check_side_effect(null_version_deletion(environ), info.write_acl)
         answer = call(self._app, environ)
         link = Link.of(answer.headers, path)
         if answer.status == HTTPStatus.TEMPORARY_REDIRECT and link is not None and link.is_own_version(path):
@@ -404,8 +413,19 @@ def is_enabled(info: ContainerInfo) -> bool:
 
 def asked_id(environ: Environ) -> str:
     """The version-id of a request; '' for none."""
-    query = environ.get("QUERY_STRING", "")
-    return Request(environ).query.get("version-id", "") if "version-id" in query else ""
+    return requested_version(environ)
+
+
+def null_version_deletion(environ: Environ) -> Environ:
+    """The request that would delete the object in a request's path for good, where versions are kept."""
+    return {**environ, "REQUEST_METHOD": "DELETE", "QUERY_STRING": f"{VERSION_PARAMETER}={NULL}"}
+
+
+def _check_side_effect(environ: Environ, acl: str | None) -> None:
+    """Raises Refused."""
+    denied = side_effect_denial(Request(environ), acl)
+    if denied is not None:
+        raise Refused(denied)
 
 
 def version_path(path: ClientPath, at: Timestamp) -> str:
@@ -446,8 +466,7 @@ def _data_environ(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
 
 
 def without_id(environ: Environ) -> str:
-    parts = environ.get("QUERY_STRING", "").split("&")
-    return "&".join(part for part in parts if part.partition("=")[0] != "version-id")
+    return query.without(environ, (VERSION_PARAMETER,))
 
 
 def _version_of(headers: dict[str, str], path: ClientPath) -> str | None:

@@ -30,6 +30,8 @@ from objstore.s3.conditions import WriteCondition
 from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error
 from objstore.s3.multipart.checksum_kind import ChecksumKind
+from objstore.s3.multipart.policy_values import STORED as POLICY_VALUES
+from objstore.s3.multipart.policy_values import continued_upload
 from objstore.s3.multipart.upload import KIND, Part, Upload, kind_of
 from objstore.s3.patience import patient
 from objstore.wire.container_update import ROW_ETAG
@@ -40,7 +42,7 @@ _AT_ONCE = 8
 _OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
 _TAKEN_OVER = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 _TAKEN_OVER_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transient-sysmeta-")
-_NOT_TAKEN_OVER = frozenset({KIND, ROW_ETAG})
+_NOT_TAKEN_OVER = frozenset({KIND, POLICY_VALUES, ROW_ETAG})
 _SWIFTS_TYPE, _SWIFTS_HAS_TYPE = "x-object-sysmeta-s3api-content-type", "x-object-sysmeta-s3api-has-content-type"
 _PUT_MANIFEST = "multipart-manifest=put"
 
@@ -55,7 +57,7 @@ class Wanted:
 
 
 def complete(call: Call) -> Response:
-    upload = Upload.of(call)
+    upload = continued_upload(call)
     wanted = wanted_parts(parsed(call.body(), "CompleteMultipartUpload"))
     return patient(call.environ, lambda: _finished(call, upload, wanted))
 

@@ -22,6 +22,7 @@ from objstore.s3.errors import S3Error
 from objstore.s3.listings import limit_of, shown_time
 from objstore.s3.multipart.begun import kind_elements
 from objstore.s3.multipart.checksum_kind import ChecksumKind
+from objstore.s3.multipart.policy_values import continued_upload
 from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, Upload, kind_of
 from objstore.s3.patience import patient
 from objstore.s3.payload import Payload
@@ -36,7 +37,7 @@ _ROW_ETAG = title(ROW_ETAG)
 def put(call: Call) -> Response:
     """Of a body, or of some bytes of another object."""
     number = _number(call)
-    upload = Upload.of(call)
+    upload = continued_upload(call)
     if SOURCE_HEADER in call.environ:
         return patient(call.environ, lambda: _copy(call, upload, number))
     if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:

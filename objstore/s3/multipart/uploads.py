@@ -21,6 +21,7 @@ from objstore.s3.call import Call
 from objstore.s3.documents import Content, document
 from objstore.s3.listings import is_url_encoded, limit_of, shown_time
 from objstore.s3.metadata import stored_headers
+from objstore.s3.multipart import policy_values
 from objstore.s3.multipart.begun import Begun, kind_elements, own_uploads, swifts_uploads
 from objstore.s3.multipart.checksum_kind import ChecksumKind
 from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, KIND, Upload
@@ -37,7 +38,8 @@ def create(call: Call) -> Response:
     check_storage_class(call)
     kind = ChecksumKind.of_request(call.environ)
     upload = Upload(call, new_id(SystemClock().now(), os.urandom(8)))
-    headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
+    headers = policy_values.stored_headers(call)
+    headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
     headers[environ_key(KIND)] = kind.stored
     headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/")})
     answer = call.forward("PUT", headers=headers, facts=upload.place(upload.name))

@@ -4,9 +4,11 @@ import json
 
 import pytest
 
+from objstore.core import condition_keys
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import cut
 from objstore.core.s3_actions import OF_BUCKETS, OF_OBJECTS
+from objstore.http import condition_values
 from objstore.http.access import denial
 from objstore.http.access_keys import Session
 from objstore.http.environ import AUTHORIZE, AUTHORIZE_OVERRIDE, INFO, OWNER, REMOTE_USER, SESSION, SOURCE
@@ -127,3 +129,7 @@ def test_a_container_without_rules_is_looked_up_no_further():
     asked = make_environ("GET", "/v1/AUTH_test/plain/o", **{INFO: infos, AUTHORIZE: owner})
     assert denial(Request(asked), None, ContainerInfo(204)) is None
     assert infos.asked == []
+
+
+def test_every_key_of_every_action_has_a_reader():
+    assert condition_values._READERS.keys() == condition_keys.OF_EVERY_ACTION

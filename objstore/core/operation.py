@@ -1,0 +1,81 @@
+"""An operation: what one request does to a bucket or an object, in the terms that policies use. Pure.
+
+A request of either API is parsed into one Operation (http/operations). Authorization looks only at that value, never at
+a query string or at headers that a filter may have rewritten since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+
+from objstore.core.condition_keys import REQUEST_TAG, REQUEST_TAG_KEYS
+
+Values = Mapping[str, tuple[str, ...]]
+"""Values by condition key, in lower case."""
+
+
+class GrantedBy(Enum):
+    """Which rules can grant a permission. A Deny in a policy refuses each kind."""
+
+    ANY_RULE = "the caller's rights in the account, a policy or an ACL"
+    MAIN_GRANT = "a policy, or the rights or ACL that grant the main permission; ACLs have no word for this one"
+    ACCOUNT_RIGHTS = "only the caller's rights in the account; S3 has no action that covers the effect"
+
+
+@dataclass(frozen=True, slots=True)
+class Permission:
+    """The right to one effect of an operation."""
+
+    action: str
+    granted_by: GrantedBy = GrantedBy.ANY_RULE
+
+
+@dataclass(frozen=True, slots=True)
+class Operation:
+    """One request's effects on one bucket or object.
+
+    method: the request's method.
+    bucket: the visible container, also if the request names a hidden one.
+    key: None for an operation on the bucket.
+    permissions: one for each effect, the main one first. All of them are required.
+    values: the condition values that the operation acts on (condition_keys.OF_SOME_ACTIONS).
+    if_tagged: further permissions that are required only if the stored object has tags.
+    is_s3: whether the actions are those of an S3 operation.
+    access_lists: the non-empty X-Container-Read and X-Container-Write that the operation sets.
+    """
+
+    method: str
+    account: str
+    bucket: str
+    key: str | None
+    permissions: tuple[Permission, ...]
+    values: Values = field(default_factory=dict)
+    if_tagged: tuple[Permission, ...] = ()
+    is_s3: bool = False
+    access_lists: tuple[str, ...] = ()
+
+    @property
+    def actions(self) -> tuple[str, ...]:
+        """The actions that need a grant of their own, the main one first."""
+        return tuple(each.action for each in self.permissions if each.granted_by is not GrantedBy.MAIN_GRANT)
+
+    @property
+    def resource(self) -> str:
+        return self.bucket if self.key is None else f"{self.bucket}/{self.key}"
+
+
+def tag_values(tags: Iterable[tuple[str, str]]) -> dict[str, tuple[str, ...]]:
+    """The condition values of the tags that a request sets. Condition keys ignore case and the keys of tags do not, so
+    one condition key may have several values."""
+    values: dict[str, tuple[str, ...]] = {}
+    for name, value in tags:
+        for key, added in ((REQUEST_TAG_KEYS, name), (REQUEST_TAG + name.lower(), value)):
+            values[key] = (*values.get(key, ()), added)
+    return values
+
+
+def copy_source_value(bucket: str, key: str, version: str | None) -> str:
+    """The one spelling of a copy's source that conditions on s3:x-amz-copy-source see: decoded, no leading slash."""
+    return f"{bucket}/{key}?versionId={version}" if version else f"{bucket}/{key}"
