@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import io
 import itertools
 import time
 from urllib.parse import unquote
 
 from objstore.core.limits import Limits
+from objstore.middleware.bulk import Bulk, BulkSettings
+from objstore.middleware.container_quotas import ContainerQuotas
 from objstore.middleware.copy import Copy
+from objstore.middleware.dlo import Dlo, DloSettings
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
+from objstore.middleware.listing_formats import ListingFormats
+from objstore.middleware.slo.filter import Slo
+from objstore.middleware.slo.settings import SloSettings
 from objstore.middleware.symlink import Symlink, SymlinkSettings
 from objstore.middleware.tempauth import Tempauth
 from objstore.middleware.tempauth_settings import TempauthSettings
@@ -36,22 +43,39 @@ def parsed(kind, **pairs):
     return settings
 
 
+class _Body(io.BytesIO):
+    """A request's body that can be read by lines, as the server's can."""
+
+    def continue_with(self, headers):
+        pass
+
+
 class Site(ProxyClient):
-    """who: account:user, None for a stranger."""
+    """who: account:user, None for an anonymous client. address: the client's. system: a client below the auth filter
+    and the gatekeeper, to which no rule applies and which sees system metadata."""
 
     def __init__(self, proxy, **settings):
         app = VersionedWrites(Symlink(proxy.app, SymlinkSettings()), VersionedWritesSettings(), Limits())
-        auth = Tempauth(Copy(app, Limits()), parsed(TempauthSettings, **USERS), default_key=lambda: bytes(32))
-        s3 = S3(Tempurl(auth, TempurlSettings()), parsed(S3Settings, **settings))
+        app = Copy(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
+        auth = Tempauth(app, parsed(TempauthSettings, **USERS), default_key=lambda: bytes(32))
+        swift = ListingFormats(Bulk(Tempurl(auth, TempurlSettings()), BulkSettings(), 1 << 30))
+        s3 = S3(swift, parsed(S3Settings, **settings))
         s3.take_access_keys([auth.access_keys])
         super().__init__(proxy.app.at_the_edge(Gatekeeper(s3, GatekeeperSettings())))
+        self.system = ProxyClient(proxy.app.at_the_edge(app))
+        self.address = "127.0.0.1"
         self._tokens = {}
 
+    def request(self, method, path, headers=(), body=b"", query="", chunks=None, environ=()):
+        made = {"REMOTE_ADDR": self.address, "wsgi.input": _Body(body), **dict(environ)}
+        return super().request(method, path, headers, body, query, chunks, made)
+
     def s3(self, who, method, target, body=b"", **headers):
-        """An S3 client's request; headers as x_amz_acl="private"."""
+        """An S3 client's request; headers as x_amz_acl="private". who may also be a Signer."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         if who is not None:
-            named |= Signer(who, "secret").header(method, target, {"host": HOST, **named}, sha256(body), time.time())
+            signer = who if isinstance(who, Signer) else Signer(who, "secret")
+            named |= signer.header(method, target, {"host": HOST, **named}, sha256(body), time.time())
         path, _, query = target.partition("?")
         return self.request(method, unquote(path, encoding="latin-1"), {"host": HOST, **named}, body, query)
 
