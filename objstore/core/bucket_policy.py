@@ -34,6 +34,7 @@ _ELEMENTS = frozenset({"Version", "Id", "Statement"})
 _WHAT = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
 _WHO = frozenset({"Principal", "NotPrincipal"})
 _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
+_ROLE_ARN = re.compile(r":(?:assumed-)?role/")
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
 _EVERYBODY = "*"
 _ACTIONS = OF_OBJECTS | OF_BUCKETS | OF_ACCOUNTS
@@ -240,10 +241,15 @@ def _check_condition(statement: Statement, condition: Condition, actions: Sequen
         raise BadRequest(f"Policy has an invalid condition key: {key}. Write s3:{key}.")
     if not condition.wanted:
         raise BadRequest(f"The condition on {key} has no values.")
-    if not statement.allows and condition.needs_value and not any(applies_to(condition.key, each) for each in actions):
-        raise BadRequest(
-            f"The Deny in {statement.name[:64]} would never apply: no request for its actions has the key {key} here."
-        )
+    if statement.allows or not condition.needs_value:
+        return
+    void = f"The Deny in {statement.name[:64]} would never apply"
+    if not any(applies_to(condition.key, action) for action in actions):
+        raise BadRequest(f"{void}: no request for its actions has the key {key} here.")
+    if condition.key == "aws:principalarn" and condition.fixes_value:
+        for wanted in map(str, condition.wanted):
+            if _ROLE_ARN.search(wanted):
+                raise BadRequest(f"{void} to {wanted[:128]}: there are no roles here. Name the user instead.")
 
 
 def _once(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:

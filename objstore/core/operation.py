@@ -14,6 +14,8 @@ from objstore.core.condition_keys import REQUEST_TAG, REQUEST_TAG_KEYS
 
 Values = Mapping[str, tuple[str, ...]]
 """Values by condition key, in lower case."""
+NULL_VERSION_MARK = "x-object-sysmeta-objstore-null-version"
+"""A header of a stored version whose id is `null` to S3, although the Swift API names it by its timestamp."""
 
 
 class GrantedBy(Enum):

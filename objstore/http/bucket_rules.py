@@ -12,6 +12,7 @@ Requests of both APIs are evaluated here as an Operation (http/operations). The 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from functools import partial
 
 from objstore.core import acl as lists
@@ -153,7 +154,7 @@ class Evaluation:
     def _decisive(self, policy: Policy | None) -> tuple[Statement | None, ...]:
         """The deciding statement for each permission of the operation. Raises _Unavailable."""
         resource = self._operation.resource
-        return tuple(self._decisive_of(policy, each.action, resource) for each in self._permissions())
+        return tuple(self._decisive_of(policy, each.action, resource, self._values) for each in self._permissions())
 
     def _permissions(self) -> tuple[Permission, ...]:
         """Raises _Unavailable."""
@@ -161,11 +162,12 @@ class Evaluation:
         is_tagged = operation.if_tagged and stored_tags(self._object_headers().get)
         return operation.permissions + operation.if_tagged if is_tagged else operation.permissions
 
-    def _decisive_of(self, policy: Policy | None, action: str, resource: str) -> Statement | None:
+    def _decisive_of(
+        self, policy: Policy | None, action: str, resource: str, values: ConditionValues
+    ) -> Statement | None:
         if policy is None:
             return None
-        facts = partial(self._values, action)
-        return policy.decisive(Asked(self._names, action, resource, facts, self._is_administrator))
+        return policy.decisive(Asked(self._names, action, resource, partial(values, action), self._is_administrator))
 
     def _is_administrator(self) -> bool:
         """Whether the auth filter takes the caller for an owner of the caller's own account."""
@@ -229,7 +231,9 @@ class Evaluation:
         return None
 
     def _may_list(self) -> bool:
-        statement = self._decisive_of(self._access.policy, "s3:ListBucket", self._operation.bucket)
+        """Whether the caller could find out that the object is missing by a listing with its key as the prefix."""
+        values = replace(self._values, of_operation={"s3:prefix": (self._operation.key or "",)})
+        statement = self._decisive_of(self._access.policy, "s3:ListBucket", self._operation.bucket, values)
         if statement is not None:
             return statement.allows and self._policy_is_usable()
         grants = self._access.effective(self._access.acl)

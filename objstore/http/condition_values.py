@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from objstore.core.bucket_policy import ANONYMOUS
 from objstore.core.condition_keys import EXISTING_TAG, applies_to
 from objstore.core.grants import arn_of
-from objstore.core.operation import Values
+from objstore.core.operation import NULL_VERSION_MARK, Values
 from objstore.http.access_keys import Session
 from objstore.http.environ import REGION, S3_REQUEST, SESSION, Environ, S3Request
 from objstore.http.operations import stored_tags
@@ -50,7 +50,8 @@ class ConditionValues:
             # Condition keys ignore case and the keys of tags do not, so every tag that could be meant counts.
             wanted = key.removeprefix(EXISTING_TAG)
             return tuple(value for name, value in stored_tags(self.stored().get) if name.lower() == wanted)
-        return self.of_operation.get(key, ())
+        values = self.of_operation.get(key, ())
+        return ("null",) if key == "s3:versionid" and values and NULL_VERSION_MARK in self.stored() else values
 
     @property
     def user(self) -> str | None:

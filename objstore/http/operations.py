@@ -75,8 +75,14 @@ def keep_operation(environ: Environ) -> None:
 
 
 def keep_plain_read(environ: Environ) -> None:
-    """Marks a request as a read of the object in its path, whatever its query and its S3 operation say."""
-    environ[keys.OPERATION] = _of_object(environ, "")
+    """Marks a request as a read of the current version of the object in its path, which a link has led to. An S3
+    request for tags, an ACL or attributes shows those of that object, and needs the permission there too."""
+    operation = _of_object(environ, "")
+    s3: S3Request | None = environ.get(keys.S3_REQUEST)
+    if s3 is not None and s3.action.startswith("s3:GetObject"):
+        shown = Permission(s3.action.replace("ObjectVersion", "Object"))
+        operation = replace(operation, permissions=tuple(dict.fromkeys((*operation.permissions, shown))))
+    environ[keys.OPERATION] = operation
 
 
 def requested_version(environ: Environ) -> str:

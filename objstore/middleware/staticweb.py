@@ -30,6 +30,7 @@ from objstore.http.environ import (
     INFO,
     RAW_TARGET,
     REMOTE_USER,
+    S3_REQUEST,
     TEMP_URL_PREFIX,
     Environ,
     StartResponse,
@@ -89,7 +90,7 @@ class Staticweb:
 
     def _visit(self, environ: Environ) -> Visit | None:
         """The visit that a request is; None where the request is not a visitor's, or the container is not a site."""
-        if environ["REQUEST_METHOD"] not in ("GET", "HEAD"):
+        if environ["REQUEST_METHOD"] not in ("GET", "HEAD") or S3_REQUEST in environ:
             return None
         is_by_link = TEMP_URL_PREFIX in environ
         if environ.get(REMOTE_USER) and not is_by_link and not is_true(environ.get("HTTP_X_WEB_MODE")):

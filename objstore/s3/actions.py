@@ -11,6 +11,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, unquote_plus
 
 from objstore.core.condition_keys import COPY_SOURCE
+from objstore.core.grants import OWNER_FULL_CONTROL
 from objstore.core.headers import environ_key
 from objstore.core.operation import GrantedBy, Permission, Values, copy_source_value, tag_values
 from objstore.core.policy_conditions import JUDGED_HEADERS
@@ -131,11 +132,14 @@ def parse_copy_source(text: str) -> tuple[str, str, str | None]:
 
 
 def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
-    """The permissions that AWS requires for the headers of PutObject and CreateBucket. The tags of a new object are
+    """The permissions that AWS requires besides the main one. The tags of a new object are
     authorized where they are stored (http/operations), because a copy may take them from its source."""
     acl = {key: headers[key] for key in _SETS_ACL & headers.keys()}
     found = []
-    if action == "s3:PutObject" and acl:
+    if action.endswith("Attributes"):
+        found.append(Permission(action.removesuffix("Attributes"), GrantedBy.MAIN_GRANT))
+    # AWS's example policies for uploads from other accounts require this ACL and allow only s3:PutObject.
+    if action == "s3:PutObject" and acl and acl != {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL}:
         found.append(Permission("s3:PutObjectAcl", GrantedBy.MAIN_GRANT))
     if action == "s3:CreateBucket":
         if acl and acl != {"HTTP_X_AMZ_ACL": "private"}:

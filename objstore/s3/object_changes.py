@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from objstore.http.status import HTTPStatus
 from objstore.http.subrequest import SubResponse
 from objstore.s3.call import Call, query_of_version
+from objstore.s3.errors import S3Error
 from objstore.s3.metadata import repeated_headers
 
 _TRIES = 10
@@ -48,4 +49,7 @@ def change_object(
             break
         answer.discard()
         headers = head_object(call, is_newest=True)
+    if answer.status == HTTPStatus.TEMPORARY_REDIRECT:
+        answer.discard()
+        raise S3Error("InvalidRequest", "The object is a link. Change the tags or the ACL of its target instead.")
     return answer

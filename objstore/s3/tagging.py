@@ -49,9 +49,6 @@ def replace_object_tags(call: Call, wanted: Tags) -> Mapping[str, str]:
 def _change_object(call: Call, wanted: Tags) -> Mapping[str, str]:
     headers = head_object(call)
     answer = change_object(call, headers, lambda found: tags.stored(wanted, found))
-    if answer.status == HTTPStatus.TEMPORARY_REDIRECT:
-        answer.discard()
-        raise S3Error("InvalidRequest", "The object is a link to another one, whose tags can be changed.")
     if not answer.is_success:
         raise call.failure(answer)
     answer.discard()

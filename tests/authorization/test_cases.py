@@ -8,8 +8,8 @@ from urllib.parse import urlencode
 import pytest
 
 from tests.authorization.reference import arn
-from tests.authorization.spellings import multipart
-from tests.authorization.world import OWNER, World
+from tests.authorization.spellings import archive_of, multipart
+from tests.authorization.world import OWNER, TAGS, World
 from tests.s3.signing import Signer
 from tests.support.both_apis import HOST
 
@@ -290,6 +290,93 @@ def test_a_deletion_restores_nothing_from_a_protected_archive(world, site, scrat
     deny(archive, action)
     assert world.swift("DELETE", "k").status == 403
     assert world.swift("GET", "k").body == current.body
+
+
+def test_a_deletion_restores_nothing_where_writes_are_denied(world, site, scratch):
+    archive = World(site, scratch, has_versions=False)
+    assert world.swift("POST", x_versions_location=archive.bucket).status == 204
+    current = world.store("k")
+    archive.store("001k/1700000000.00000")
+    deny(world, "s3:PutObject")
+    assert world.swift("DELETE", "k").status == 403
+    assert world.swift("GET", "k").body == current.body
+
+
+@pytest.mark.parametrize("protected", [0, 1], ids=["the container", "the archive"])
+def test_only_an_owner_connects_an_archive_to_a_policy(world, site, scratch, protected):
+    archive = World(site, scratch, has_versions=False)
+    deny((world, archive)[protected], "s3:GetObject")
+    site.swift(OWNER, "POST", "", x_account_access_control=json.dumps({"read-write": [MEMBER]}))
+    try:
+        statuses = [
+            site.swift(user, "POST", f"/{world.bucket}", x_history_location=archive.bucket).status
+            for user in (MEMBER, OWNER)
+        ]
+    finally:
+        site.swift(OWNER, "POST", "", x_account_access_control="{}")
+    assert statuses == [403, 204]
+
+
+def test_the_null_version_is_null_under_its_timestamp_too(world):
+    world.store("k")
+    enable_versions(world)
+    world.s3("PUT", "k", body=b"new")
+    timestamp = json.loads(world.swift("GET", "", "versions").body)[-1]["version_id"]
+    deny(world, "s3:DeleteObjectVersion", Condition={"StringEquals": {"s3:VersionId": "null"}})
+    assert world.swift("DELETE", "k", f"version-id={timestamp}").status == 403
+    assert world.s3("DELETE", "k", f"versionId={timestamp}").status == 403
+
+
+def test_attributes_need_the_permission_to_read(world):
+    world.store("k")
+    deny(world, "s3:GetObject")
+    assert world.s3("GET", "k", "attributes", x_amz_object_attributes="ETag").status == 403
+
+
+def test_a_link_shows_no_tags_that_its_target_hides(world):
+    world.store("k", is_tagged=True)
+    link = world.in_scratch(x_symlink_target=f"{world.bucket}/k")
+    assert b"prod" in world.s3("GET", link, "tagging", bucket=world.scratch).body
+    deny(world, "s3:GetObjectTagging")
+    assert world.s3("GET", link, "tagging", bucket=world.scratch).status == 403
+    assert world.s3("PUT", link, "acl", bucket=world.scratch, x_amz_acl="public-read").status == 400
+    assert TAGS in world.system("HEAD", "k").headers
+
+
+def test_a_denial_of_an_account_by_its_swift_name_is_refused(world):
+    text = json.dumps(policy(world, {"Effect": "Deny", "Principal": {"AWS": arn("AUTH_alt")}})).encode()
+    answer = world.s3("PUT", "", "policy", text)
+    assert answer.status == 400 and b"without AUTH_" in answer.body
+
+
+# What the rules allow is not refused
+
+
+def test_the_permission_to_write_suffices_for_an_upload_that_is_given_to_the_owner(world):
+    allow(world, "s3:PutObject", Condition={"StringEquals": {"s3:x-amz-acl": "bucket-owner-full-control"}})
+    world.user = GUEST
+    assert world.s3("PUT", "k", x_amz_acl="bucket-owner-full-control").status == 200
+
+
+def test_the_permission_to_write_suffices_for_an_archive(world):
+    allow(world, "s3:PutObject")
+    world.user = GUEST
+    assert b"201 Created" in world.swift("PUT", "", "extract-archive=tar", archive_of("k", b"x")).body
+
+
+def test_a_missing_key_is_reported_within_the_prefix_that_may_be_listed(world):
+    allow(world, "s3:ListBucket", Condition={"StringLike": {"s3:prefix": "pub/*"}})
+    world.user = GUEST
+    assert [world.s3("HEAD", key).status for key in ("pub/missing", "secret/missing")] == [404, 403]
+
+
+def test_a_static_site_is_a_plain_bucket_to_s3(world):
+    world.store("index.html")
+    world.swift("POST", x_container_meta_web_index="index.html")
+    world.user = None
+    assert world.s3("GET").status == 403
+    allow(world, "s3:ListBucket")
+    assert b"<Key>index.html</Key>" in world.s3("GET").body
 
 
 # Public access

@@ -16,6 +16,7 @@ from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from objstore.middleware.listing_formats import ListingFormats
 from objstore.middleware.slo.filter import Slo
 from objstore.middleware.slo.settings import SloSettings
+from objstore.middleware.staticweb import Staticweb, StaticwebSettings
 from objstore.middleware.symlink import Symlink, SymlinkSettings
 from objstore.middleware.tempauth import Tempauth
 from objstore.middleware.tempauth_settings import TempauthSettings
@@ -57,7 +58,9 @@ class Site(ProxyClient):
     def __init__(self, proxy, **settings):
         app = VersionedWrites(Symlink(proxy.app, SymlinkSettings()), VersionedWritesSettings(), Limits())
         app = Copy(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
-        auth = Tempauth(app, parsed(TempauthSettings, **USERS), default_key=lambda: bytes(32))
+        auth = Tempauth(
+            Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **USERS), default_key=lambda: bytes(32)
+        )
         swift = ListingFormats(Bulk(Tempurl(auth, TempurlSettings()), BulkSettings(), 1 << 30))
         s3 = S3(swift, parsed(S3Settings, **settings))
         s3.take_access_keys([auth.access_keys])

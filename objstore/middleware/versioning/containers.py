@@ -10,13 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from urllib.parse import urlencode
 
+from objstore.core.bucket_access import POLICY
 from objstore.core.errors import BadRequest
 from objstore.core.headers import is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, quoted, wsgi_of
 from objstore.http import environ as keys
-from objstore.http.access import denial
+from objstore.http.access import denial, is_owner
 from objstore.http.environ import Environ, StartResponse, WSGIApp
 from objstore.http.listing_rows import Row, rows_of
 from objstore.http.operations import keep_operation
@@ -73,7 +74,7 @@ class ContainerVersions:
     ) -> Iterable[bytes]:
         """A PUT or POST that says something of versions."""
         try:
-            self._take_location(environ, info)
+            self._take_location(environ, path, info)
             wanted = environ.pop(_ENABLED_KEY, None)
             if wanted is None:
                 return self._app(environ, start_response)
@@ -81,7 +82,7 @@ class ContainerVersions:
         except _Refused as refused:
             return refused.response(environ, start_response)
 
-    def _take_location(self, environ: Environ, info: ContainerInfo) -> None:
+    def _take_location(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> None:
         """Turn the headers of the older kind into system metadata. Raises _Refused."""
         given = {mode: environ.pop(key) for key, mode in _LOCATION_KEYS.items() if key in environ}
         is_removed = any([environ.pop(key, None) is not None for key in _REMOVAL_KEYS])
@@ -97,8 +98,10 @@ class ContainerVersions:
             if _ENABLED_KEY in environ or info.sysmeta.get("versions-container"):
                 why = "A container has either X-Versions-Enabled or X-Versions-Location, not both."
                 raise _Refused(page(HTTPStatus.BAD_REQUEST, why))
-            if "/" in location or container_named(location) is None:
+            archive = container_named(location)
+            if "/" in location or archive is None:
                 raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Expected the name of a container, without '/'"))
+            _check_archive(environ, info, environ[keys.INFO].container(environ, path.account, archive))
         environ[_key(_SYS_LOCATION)] = location
         environ[_key(_SYS_MODE)] = mode if location else ""
         if info.versions:
@@ -296,6 +299,18 @@ class ContainerVersions:
                 return []
             raise BadRequest("The versions could not be listed; please try again.")
         return rows_of(answer)
+
+
+def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
+    """The system copies objects to an archive whatever a policy says. So if the container or its archive has a policy,
+    only an owner of the account may connect them. Raises _Refused."""
+    if any(each.sysmeta.get(POLICY) for each in containers):
+        denied = denial(Request(environ))
+        if denied is None and not is_owner(Request(environ)):
+            why = "One of the two containers has a bucket policy, so only an owner of the account may set this."
+            denied = page(HTTPStatus.FORBIDDEN, why)
+        if denied is not None:
+            raise _Refused(denied)
 
 
 def _hidden_query(query: Mapping[str, str], version_marker: str) -> dict[str, str]:

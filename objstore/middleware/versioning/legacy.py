@@ -229,9 +229,10 @@ class LegacyVersions:
 
 
 def _check_policy(environ: Environ, version: str) -> None:
-    """Restoring a version reads it and deletes it from its container, whose policy may deny that. Raises _Refused."""
-    for method in ("GET", "DELETE"):
-        denied = policy_denial(Request(internal(environ, method, version)))
+    """Restoring a version reads it, writes the object and deletes the version. A policy may deny each of these. Raises
+    _Refused."""
+    for method, path in (("GET", version), ("PUT", environ["PATH_INFO"]), ("DELETE", version)):
+        denied = policy_denial(Request(internal(environ, method, path)))
         if denied is not None:
             raise _Refused(denied)
 

@@ -13,13 +13,14 @@ import re
 
 from objstore.core.errors import BadRequest
 from objstore.core.names import RESERVED, quoted
+from objstore.core.operation import NULL_VERSION_MARK
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 
 VERSION_ID = "X-Object-Version-Id"
 NULL = "null"
 DELETED_TYPE = "application/x-deleted"
 DELETED_PARAMETER = ";swift_versions_deleted=1"
-NULL_MARK = "x-object-sysmeta-objstore-null-version"
+NULL_MARK = NULL_VERSION_MARK
 """Of a version whose id is `null` to S3: written while no versions were kept, and replaced or deleted by S3 since."""
 NULL_PARAMETER = "null_version"
 """The same in the etag column of its row."""

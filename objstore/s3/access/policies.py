@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore.core.bucket_access import BLOCK_PUBLIC_POLICY, POLICY
-from objstore.core.bucket_policy import POLICY_BYTES_MAX, read_policy
+from objstore.core.bucket_policy import POLICY_BYTES_MAX, Policy, read_policy
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
 from objstore.http.response import Response
@@ -27,10 +27,21 @@ def put(call: Call) -> Response:
         raise S3Error("MalformedPolicy", "The policy is not UTF-8.") from None
     except BadRequest as error:
         raise S3Error("MalformedPolicy", error.reason) from None
+    _check_denied_accounts(call, policy)
     if policy.is_public and BLOCK_PUBLIC_POLICY in access_of(call, info).blocks:
         raise S3Error("AccessDenied", "Public policies are blocked in this bucket.")
     store_text(call, POLICY, text, info)
     return Response(HTTPStatus.NO_CONTENT)
+
+
+def _check_denied_accounts(call: Call, policy: Policy) -> None:
+    """Raises S3Error for a Deny that names an account as the Swift API does, AUTH_test: its users would not match."""
+    prefix = call.account.removesuffix(call.owner)
+    for statement in policy.statements:
+        for name in sorted(statement.principals) if prefix and not statement.allows else ():
+            if name.startswith(prefix):
+                why = f"Invalid principal in policy: {name[:128]}. Write the account without {prefix}."
+                raise S3Error("MalformedPolicy", why)
 
 
 def get(call: Call) -> Response:

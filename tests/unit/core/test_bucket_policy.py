@@ -177,6 +177,7 @@ WITHOUT_EFFECT = {
     "two accounts in one string": (denial(Principal={"AWS": "alt, test"}), "alt, test"),
     "a variable as a user": (denial(Principal={"AWS": "arn:aws:iam::alt:user/${aws:username}"}), "username"),
     "a header without s3:": (denial(Condition={"StringEquals": {"x-amz-acl": "public-read"}}), "s3:x-amz-acl"),
+    "a role in a condition": (denial(Condition={"ArnLike": {"aws:PrincipalArn": "arn:aws:iam::*:role/b*"}}), "role/b"),
     "no values": (denial(Condition={"StringEquals": {"aws:Referer": []}}), "no values"),
     "a key of AWS's networks": (denial(Condition={"StringEquals": {"aws:SourceVpce": "vpce-1"}}), "aws:sourcevpce"),
     "a key of another action": (denial(Condition={"StringLike": {"s3:prefix": "a*"}}), "s3:prefix"),
