@@ -148,14 +148,11 @@ class Payload:
             data = self._source.read(size)
             self._taken(data)
             return data
-        pieces = []
-        while size:
-            piece = self.read_some(size if size > 0 else 65536)
-            if not piece:
-                break
-            pieces.append(piece)
-            size -= len(piece) if size > 0 else 0
-        return b"".join(pieces)
+        # One buffer serves all chunks, which may have one byte each.
+        content, buffer = bytearray(), memoryview(bytearray(65536))
+        while len(content) != size and (count := self.readinto(buffer if size < 0 else buffer[: size - len(content)])):
+            content += buffer[:count]
+        return bytes(content)
 
     def read_some(self, size: int) -> bytes:
         buffer = memoryview(bytearray(size))

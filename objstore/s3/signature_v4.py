@@ -23,7 +23,7 @@ ALGORITHM = "AWS4-HMAC-SHA256"
 _PREFIX = "HTTP_X_AMZ_"
 _EXPIRES_MAX_S = 7 * 86400
 _is_number = re.compile(r"0*([0-9]{1,9})").fullmatch
-_PARAMETER = re.compile(r"\s*([A-Za-z]+)\s*=\s*(\S*?)\s*")
+_PARAMETER = re.compile(r"\s*+([A-Za-z]++)\s*+=\s*+(\S*+)\s*+")
 _STAMP = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 _FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
 """Bound without being listed: the value is a line of the canonical request itself."""
