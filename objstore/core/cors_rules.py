@@ -20,6 +20,8 @@ from objstore.core.wildcards import matches
 
 METHODS = ("GET", "PUT", "HEAD", "POST", "DELETE")
 RULES_MAX = 100
+REQUESTED_HEADERS_MAX = 256
+"""Names in one preflight request. A request can have 160 headers and 90 items of metadata."""
 _LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
 _IS_NAME = re.compile(r"[!#$%&'*+\-.^_`|~0-9A-Za-z]{1,256}").fullmatch
 _IS_ORIGIN = re.compile(r"[\x21-\x7e]{1,1024}").fullmatch
@@ -64,7 +66,24 @@ class CorsRule:
         return (
             method in self.methods
             and any(matches(pattern, origin) for pattern in self.origins)
-            and all(any(matches(pattern.lower(), name.lower()) for pattern in self.headers) for name in headers)
+            and (not headers or self._allows_headers(headers))
+        )
+
+    def _allows_headers(self, headers: Sequence[str]) -> bool:
+        """The patterns are grouped by the text before their star, so that no name is compared with each of them."""
+        exact: set[str] = set()
+        suffixes: dict[str, set[str]] = {}
+        for pattern in set(self.headers):
+            prefix, star, suffix = pattern.lower().partition("*")
+            if star:
+                suffixes.setdefault(prefix, set()).add(suffix)
+            else:
+                exact.add(prefix)
+        endings = {prefix: tuple(each) for prefix, each in suffixes.items()}
+        lengths = set(map(len, endings))
+        return all(
+            name in exact or any(name.endswith(endings.get(name[:length], ()), length) for length in lengths)
+            for name in set(map(str.lower, headers))
         )
 
     def answer(self, origin: str, headers: Sequence[str] = ()) -> dict[str, str]:
@@ -119,6 +138,6 @@ def _stored_rule(content: Mapping[str, object]) -> CorsRule:
 
 
 def names_in(header: str) -> list[str] | None:
-    """Of Access-Control-Request-Headers; None when one of them is no name of a header."""
+    """Of Access-Control-Request-Headers; None if there are too many names or one of them is not a header name."""
     names = [name.strip() for name in header.split(",") if name.strip()]
-    return names if all(_IS_NAME(name) for name in names) else None
+    return names if len(names) <= REQUESTED_HEADERS_MAX and all(_IS_NAME(name) for name in names) else None

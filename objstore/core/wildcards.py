@@ -1,10 +1,14 @@
-"""Patterns of policies and of CORS rules: `*` is any text, `?` any one character, `${name}` a fact about the request.
+"""Patterns of policies and of CORS rules: `*` is any text, `?` any one character, `${name}` a value of the request.
 
     matches("photos/*", "photos/cat.jpg")
     matches("home/${aws:username}/*", "home/ann/x", {"aws:username": "ann"}.get)
 
-What stands for a name is taken as it is: a user called `*` matches nothing but `*`. The time grows with the pattern
-times the text and never faster, whatever either of them holds. Pure.
+The value of a variable is literal text: a user called `*` matches nothing but `*`.
+
+Clients choose both the pattern and the text, so the matcher never backtracks. The stars divide a pattern into runs of
+fixed length. The first and the last run are compared in place, and each other run takes its leftmost position. That
+position is found for the whole text at once, with one bit mask per character (the shift-and algorithm). The number of
+steps is the length of the pattern plus the length of the text. Pure.
 """
 
 from __future__ import annotations
@@ -12,18 +16,32 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import lru_cache
+from typing import NamedTuple
 
-Run = tuple[str | None, ...]
-"""Text between two stars: pieces, and None for any one character."""
 Fact = Callable[[str], str | None]
 """The value of a variable by its name in lower case; None where the request has none."""
 
-_SPECIAL = re.compile(r"(\*|\?|\$\{[^{}]*\})")
+RESOLVED_CHARACTERS_MAX = 65536
+"""The size of a whole request head. No value of a request can equal a longer text."""
+
+_WILDCARDS = re.compile(r"(\*+|\?+)")
+_SPECIAL = re.compile(r"(\*+|\?+|\$\{[^{}]*\})")
 _VERBATIM = {"${*}": "*", "${?}": "?", "${$}": "$"}
+_SHORT = 128
+"""Patterns up to this length are cached. In texts up to this length, str.find() is cheap even in its worst case."""
+_LONG_LITERAL = 32
+_LITERALS_CACHED = 1024
+
+
+class _Run(NamedTuple):
+    """The part of a pattern between two stars. literals: (offset, text); the gaps between them stand for `?`."""
+
+    length: int
+    literals: tuple[tuple[int, str], ...]
 
 
 def variables(pattern: str) -> frozenset[str]:
-    """Names of facts that a pattern needs, in lower case."""
+    """The names of the variables in a pattern, in lower case."""
     return frozenset(
         part[2:-1].strip().lower()
         for part in _SPECIAL.findall(pattern)
@@ -32,88 +50,134 @@ def variables(pattern: str) -> frozenset[str]:
 
 
 def matches(pattern: str, text: str, fact: Fact | None = None) -> bool:
-    """fact: None takes `${` for text like any other."""
-    runs = _plain_runs(pattern) if fact is None or "${" not in pattern else _runs(pattern, fact)
-    return runs is not None and _fits(runs, text)
+    """Whether the whole text matches. A pattern with a variable that has no value matches nothing.
+
+    fact: None treats `${` as literal text.
+    """
+    if fact is not None and "${" in pattern:
+        runs = _runs(pattern, fact)
+    elif "?" in pattern or pattern.count("*") > 1:
+        runs = _cached_runs(pattern) if len(pattern) <= _SHORT else _runs(pattern, None)
+    else:
+        prefix, star, suffix = pattern.partition("*")
+        if not star:
+            return pattern == text
+        return len(text) >= len(pattern) - 1 and text.startswith(prefix) and text.endswith(suffix)
+    return runs is not None and _runs_match(runs, text)
 
 
 def resolved(text: str, fact: Fact) -> str | None:
-    """Text without wildcards in which facts stand for their names; None where one is missing."""
+    """The text with the values of its variables. None if one is missing or the result is over the limit."""
     if "${" not in text:
         return text
-    parts = [_value(part, fact) if part.startswith("${") else part for part in _SPECIAL.split(text)]
-    return None if None in parts else "".join(part for part in parts if part is not None)
+    parts, length = [], 0
+    for part in _SPECIAL.split(text):
+        value = _value(part, fact) if part.startswith("${") else part
+        if value is None or (length := length + len(value)) > RESOLVED_CHARACTERS_MAX:
+            return None
+        parts.append(value)
+    return "".join(parts)
 
 
 @lru_cache(maxsize=4096)
-def _plain_runs(pattern: str) -> tuple[Run, ...]:
-    return tuple(
-        tuple(None if part == "?" else part for part in re.split(r"(\?)", run) if part) for run in pattern.split("*")
-    )
+def _cached_runs(pattern: str) -> tuple[_Run, ...] | None:
+    return _runs(pattern, None)
 
 
-def _runs(pattern: str, fact: Fact) -> tuple[Run, ...] | None:
-    """None where a fact is missing: nothing matches then."""
-    runs: list[list[str | None]] = [[]]
-    for part in _SPECIAL.split(pattern):
-        if part == "*":
-            runs.append([])
-        elif part == "?":
-            runs[-1].append(None)
-        elif part.startswith("${"):
-            value = _value(part, fact)
-            if value is None:
+def _runs(pattern: str, fact: Fact | None) -> tuple[_Run, ...] | None:
+    """None if a variable has no value."""
+    runs: list[_Run] = []
+    literals: list[tuple[int, str]] = []
+    length = 0
+    for part in _SPECIAL.split(pattern) if fact is not None else _WILDCARDS.split(pattern):
+        if not part:
+            continue
+        if part[0] == "*":
+            runs.append(_Run(length, tuple(literals)))
+            literals, length = [], 0
+        elif part[0] == "?":
+            length += len(part)
+        else:
+            literal = _value(part, fact) if fact is not None and part.startswith("${") else part
+            if literal is None:
                 return None
-            runs[-1].append(value)
-        elif part:
-            runs[-1].append(part)
-    return tuple(tuple(run) for run in runs)
+            if literal:
+                literals.append((length, literal))
+            length += len(literal)
+    return (*runs, _Run(length, tuple(literals)))
 
 
 def _value(part: str, fact: Fact) -> str | None:
     return _VERBATIM.get(part) or fact(part[2:-1].strip().lower())
 
 
-def _fits(runs: tuple[Run, ...], text: str) -> bool:
+def _runs_match(runs: tuple[_Run, ...], text: str) -> bool:
     first, last = runs[0], runs[-1]
-    at = _end(first, text, 0)
-    if at is None:
-        return False
     if len(runs) == 1:
-        return at == len(text)
-    end = len(text) - sum(1 if piece is None else len(piece) for piece in last)
-    # The leftmost place of each run leaves the most to those that follow.
+        return first.length == len(text) and _is_at(first, text, 0)
+    start, end = first.length, len(text) - last.length
+    if start > end or not _is_at(first, text, 0) or not _is_at(last, text, end):
+        return False
+    # The leftmost position of each run leaves the most text for the runs that follow.
     for run in runs[1:-1]:
-        at = _found(run, text, at, end)
-        if at is None:
+        position = _find(run, text, start) if start + run.length <= end else -1
+        start = position + run.length
+        if position < 0 or start > end:
             return False
-    return at <= end and _end(last, text, end) == len(text)
+    return True
 
 
-def _end(run: Run, text: str, at: int) -> int | None:
-    """Where a run ends that begins at a place; None: it does not stand there."""
-    for piece in run:
-        if piece is None:
-            if at >= len(text):
-                return None
-            at += 1
-        elif text.startswith(piece, at):
-            at += len(piece)
-        else:
-            return None
-    return at
+def _is_at(run: _Run, text: str, position: int) -> bool:
+    for offset, literal in run.literals:
+        if not text.startswith(literal, position + offset):
+            return False
+    return True
 
 
-def _found(run: Run, text: str, at: int, end: int) -> int | None:
-    """Where the first occurrence of a run between two places ends."""
-    lead = run[0] if run else ""
-    while at <= end:
-        if lead:
-            at = text.find(lead, at)
-            if at < 0:
-                return None
-        found = _end(run, text, at)
-        if found is not None:
-            return found if found <= end else None
-        at += 1
-    return None
+def _find(run: _Run, text: str, start: int) -> int:
+    """The first position from `start` on at which all literals of the run match, or -1."""
+    if not run.literals:
+        return start
+    if len(run.literals) == 1 and len(text) <= _SHORT:
+        offset, literal = run.literals[0]
+        found = text.find(literal, start + offset)
+        return found if found < 0 else found - offset
+    index = _index_of(text)
+    positions = -1
+    for offset, literal in run.literals:
+        positions &= index.positions(literal) >> (start + offset)
+        if not positions:
+            return -1
+    return start + (positions & -positions).bit_length() - 1
+
+
+class _TextIndex:
+    """The positions of literals in one text, as bit masks: bit n is set if the literal begins at position n."""
+
+    def __init__(self, text: str) -> None:
+        self._characters: dict[str, int] = {}
+        self._literals: dict[str, int] = {}
+        for position, character in enumerate(text):
+            self._characters[character] = self._characters.get(character, 0) | 1 << position
+
+    def positions(self, literal: str) -> int:
+        if len(literal) < _LONG_LITERAL:
+            return self._search(literal)
+        # A policy can repeat a variable a thousand times, and its value can be as long as a header.
+        if literal not in self._literals:
+            if len(self._literals) >= _LITERALS_CACHED:
+                self._literals.clear()
+            self._literals[literal] = self._search(literal)
+        return self._literals[literal]
+
+    def _search(self, literal: str) -> int:
+        found = -1
+        for offset, character in enumerate(literal):
+            found &= self._characters.get(character, 0) >> offset
+            if not found:
+                break
+        return found
+
+
+_index_of = lru_cache(maxsize=32)(_TextIndex)
+"""All patterns of a policy are matched against the same few texts."""

@@ -21,12 +21,14 @@ from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error
 
 STORED = "objstore-cors"
+_DOCUMENT_BYTES_MAX = 64 << 10
+"""The same limit as in S3."""
 _LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
 
 
 def put(call: Call) -> Response:
     info = authorized_info(call)
-    listed = parsed(call.body(), "CORSConfiguration").findall("CORSRule")
+    listed = parsed(call.body(_DOCUMENT_BYTES_MAX), "CORSConfiguration").findall("CORSRule")
     if not 1 <= len(listed) <= RULES_MAX:
         raise S3Error("MalformedXML", f"A configuration has 1 to {RULES_MAX} rules.")
     try:
