@@ -1,4 +1,4 @@
-"""The XML of S3: documents written from plain values, and read into elements without namespaces. Pure.
+"""The XML of S3: documents written from plain values, and read into elements without namespaces.
 
     document("LocationConstraint", "eu-west-1")
     document("ListAllMyBucketsResult", [("Owner", [("ID", "test")]), ("Buckets", [("Bucket", [...]), ("Bucket",
@@ -6,6 +6,9 @@
 
 Text is escaped here. What XML 1.0 cannot hold (a key may have any character) becomes U+FFFD, so that a document always
 parses; clients that want to read such keys ask for encoding-type=url.
+
+Anonymous clients can send documents, so reading one takes time and memory in proportion to its size, within the limits
+below, and other requests run between its slices.
 """
 
 from __future__ import annotations
@@ -13,23 +16,29 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from typing import TypeAlias
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, TreeBuilder
+from xml.parsers import expat
 
-from defusedxml.common import DefusedXmlException
-from defusedxml.ElementTree import ParseError, fromstring
-
+from objstore.runtime.turns import Turns
 from objstore.s3.errors import S3Error
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 BODY_BYTES_MAX = 8 << 20
 """Of a request: 10,000 parts with checksums, or 1,000 long names, need two to three."""
-_TAGS_MAX = 250_000
-"""Of a request, `<` counted: 10,000 parts with checksums have 160,000. Nothing else runs while a document is read, and
-a million take seconds."""
+NODES_MAX = 125_000
+"""Elements and attributes of a request. 10,000 parts with five checksums each have 80,000."""
+DEPTH_MAX = 32
+"""The deepest document of S3 has fewer than ten levels."""
+TEXT_CHARACTERS_MAX = 4096
+"""Of a name, or of the text between two tags. The longest values are keys, which have 1,024 bytes."""
+_SLICE_BYTES = 16 << 10
+_MARKUP_BYTES_MAX = 64 << 10
+"""Of one tag or comment. Expat scans an unfinished token again with every slice, and reads a tag in one step."""
 Content: TypeAlias = "str | int | bool | Sequence[tuple[str, Content]]"
 
 _NEEDS_ESCAPE = re.compile('[&<>"\r\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]')
+_NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]")
 _ESCAPES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "\r": "&#13;"}
 
 
@@ -37,7 +46,9 @@ def escaped(text: str) -> str:
     """Text as it stands between tags."""
     if _NEEDS_ESCAPE.search(text) is None:
         return text
-    return _NEEDS_ESCAPE.sub(lambda match: _ESCAPES.get(match[0], "\ufffd"), text)
+    for character, escape in _ESCAPES.items():
+        text = text.replace(character, escape)
+    return _NOT_XML.sub("\ufffd", text)
 
 
 def document(root: str, content: Content = "", *, namespace: str = NAMESPACE) -> bytes:
@@ -62,16 +73,11 @@ def _inner(content: Content) -> str:
 
 def parsed(body: bytes, root: str) -> Element:
     """The root element of a request's document, names without namespaces. Raises S3Error for anything that is no such
-    document: broken, with a DTD or entities, or of another root."""
-    if body.count(b"<") > _TAGS_MAX:
-        raise S3Error("MalformedXML", "The document has more elements than any operation takes.")
+    document: broken, with a DTD or entities, over a limit, or of another root."""
     try:
-        found: Element = fromstring(body, forbid_dtd=True)
-    except (ParseError, DefusedXmlException, ValueError, LookupError):
+        found = _Reader().read(body)
+    except (expat.ExpatError, ValueError, LookupError):
         raise S3Error("MalformedXML") from None
-    for each in found.iter():
-        if isinstance(each.tag, str):
-            each.tag = each.tag.rpartition("}")[2]
     if found.tag != root:
         raise S3Error("MalformedXML", f"This operation takes a document {root}, not {found.tag}.")
     return found
@@ -81,3 +87,63 @@ def text_in(parent: Element, name: str) -> str | None:
     """The text of a child, without white space around it; None where there is no such child."""
     child = parent.find(name)
     return None if child is None else (child.text or "").strip()
+
+
+class _Reader:
+    """Builds the tree of one document and enforces the limits while it does so.
+
+    Expat's namespace processing is off: it would copy the namespace, which the client chooses, into every name.
+    """
+
+    def __init__(self) -> None:
+        self._builder = TreeBuilder()
+        self._node_count = 0
+        self._depth = 0
+        self._text_characters = 0
+        self._unreported_bytes = 0
+
+    def read(self, body: bytes) -> Element:
+        """Raises S3Error, and what Expat raises for a document that is not well-formed."""
+        parser = expat.ParserCreate()
+        parser.buffer_text = True
+        parser.StartDoctypeDeclHandler = self._refuse_doctype
+        parser.StartElementHandler = self._start
+        parser.EndElementHandler = self._end
+        parser.CharacterDataHandler = self._text
+        turns = Turns()
+        for start in range(0, len(body), _SLICE_BYTES):
+            if self._unreported_bytes > _MARKUP_BYTES_MAX:
+                raise S3Error("MalformedXML", f"A tag or comment is longer than {_MARKUP_BYTES_MAX} bytes.")
+            self._unreported_bytes += _SLICE_BYTES
+            parser.Parse(body[start : start + _SLICE_BYTES], False)
+            turns.give()
+        parser.Parse(b"", True)
+        return self._builder.close()
+
+    def _refuse_doctype(self, *_: object) -> None:
+        """Entities can only be declared in a DTD, so none is ever expanded or fetched."""
+        raise S3Error("MalformedXML")
+
+    def _start(self, name: str, attributes: dict[str, str]) -> None:
+        self._text_characters = self._unreported_bytes = 0
+        self._node_count += 1 + len(attributes)
+        self._depth += 1
+        if self._node_count > NODES_MAX:
+            raise S3Error("MalformedXML", f"The document has more elements and attributes than {NODES_MAX}.")
+        if self._depth > DEPTH_MAX:
+            raise S3Error("MalformedXML", f"The document is nested more than {DEPTH_MAX} levels deep.")
+        if len(name) > TEXT_CHARACTERS_MAX:
+            raise S3Error("MalformedXML", f"The name of an element is longer than {TEXT_CHARACTERS_MAX} characters.")
+        self._builder.start(name.rpartition(":")[2], attributes)
+
+    def _end(self, name: str) -> None:
+        self._text_characters = self._unreported_bytes = 0
+        self._depth -= 1
+        self._builder.end(name.rpartition(":")[2])
+
+    def _text(self, text: str) -> None:
+        self._unreported_bytes = 0
+        self._text_characters += len(text)
+        if self._text_characters > TEXT_CHARACTERS_MAX:
+            raise S3Error("MalformedXML", f"The text of an element is longer than {TEXT_CHARACTERS_MAX} characters.")
+        self._builder.data(text)

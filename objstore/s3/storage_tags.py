@@ -31,6 +31,8 @@ from objstore.s3.tags import BUCKET_TAGS_MAX, OBJECT_TAGS_MAX, Tags, checked
 from objstore.s3.target import Target
 
 PARAMETER = "tags-of"
+_BODY_BYTES_MAX = 256 << 10
+"""The largest set of tags fits even if every character is written as a pair of JSON escapes."""
 _METHODS = {"GET": "GET", "POST": "PUT"}
 """What S3 does with them, by what the Storage API does."""
 
@@ -86,7 +88,7 @@ def _answer(call: Call) -> Response:
 def _sent(call: Call, most: int) -> Tags:
     """Raises BadRequest, S3Error."""
     try:
-        pairs = json.loads(call.body(), object_pairs_hook=tuple)
+        pairs = json.loads(call.body(_BODY_BYTES_MAX), object_pairs_hook=tuple)
     except (ValueError, RecursionError):
         pairs = None
     if not isinstance(pairs, tuple) or not all(isinstance(value, str) for _, value in pairs):

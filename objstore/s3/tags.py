@@ -77,8 +77,8 @@ def checked(pairs: Iterable[tuple[str, str]], most: int) -> Tags:
         if key in found:
             raise S3Error("InvalidTag", "Two tags have the same key.", {"TagKey": key})
         found[key] = value
-    if len(found) > most:
-        raise S3Error("InvalidTag", f"There may be {most} tags at most.")
+        if len(found) > most:
+            raise S3Error("InvalidTag", f"There may be {most} tags at most.")
     return dict(sorted(found.items()))
 
 

@@ -39,6 +39,35 @@ def test_namespaces_do_not_matter(namespace):
     assert (text_in(root, "Key"), text_in(root, "Other")) == ("a", None)
 
 
+def test_prefixes_do_not_matter():
+    root = parsed(b'<s:Delete xmlns:s="urn:s"><s:Key>a</s:Key></s:Delete>', "Delete")
+    assert text_in(root, "Key") == "a"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "iso-8859-1"])
+def test_text_survives_the_slices_in_which_a_document_is_read(encoding):
+    keys = [f"{number}-\u00e9&" * 100 for number in range(100)]
+    text = "".join(f"<Key>{key.replace('&', '&amp;')}</Key>" for key in keys)
+    body = f'<?xml version="1.0" encoding="{encoding}"?><D>{text}</D>'.encode(encoding)
+    assert [each.text for each in parsed(body, "D")] == keys
+
+
+@pytest.mark.parametrize(
+    ("make", "allowed", "refused", "message"),
+    [
+        (lambda count: "<a>" * count + "</a>" * count, 31, 32, "levels deep"),
+        (lambda count: f"<a>{'x' * count}</a>", 4096, 4097, "text of an element"),
+        (lambda count: f"<{'a' * count}/>", 4096, 4097, "name of an element"),
+        (lambda count: f"<!--{'x' * count}-->", 16_000, 100_000, "tag or comment"),
+        (lambda count: f"<a b='{'x' * count}'/>", 16_000, 100_000, "tag or comment"),
+    ],
+)
+def test_a_document_over_a_limit_is_refused_with_the_limit(make, allowed, refused, message):
+    assert parsed(f"<D>{make(allowed)}</D>".encode(), "D").tag == "D"
+    with pytest.raises(S3Error, match=message):
+        parsed(f"<D>{make(refused)}</D>".encode(), "D")
+
+
 def test_the_largest_document_is_read_and_no_larger_one():
     part = "<Part><PartNumber>1</PartNumber><ETag>a</ETag>{}</Part>".format("<ChecksumCRC32>a</ChecksumCRC32>" * 5)
     assert len(parsed(f"<D>{part * 10_000}</D>".encode(), "D")) == 10_000
