@@ -32,7 +32,6 @@ FENCED = {
     "setproctitle": "runtime/process.py",
     "google_crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
-    "defusedxml": "s3/documents.py",
     "ldap3": "middleware/ldap/wire.py",
     "dns": "runtime/dns_query.py",
     "mimetypes": "runtime/media_types.py",
