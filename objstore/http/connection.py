@@ -21,6 +21,7 @@ from objstore.http.proxy_line import LINE_BYTES, client_address
 from objstore.http.sink import ClientSink
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.stream import BodyStream, PlainStream, Stream
+from objstore.http.yielding import YieldingBody
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
 
@@ -188,6 +189,8 @@ class ServerConnection:
                 continue
             if self._unwanted:
                 self._pass_over(data)
+                if len(data) == _RECEIVE_BYTES:
+                    green.sleep(0)  # A client that sends faster than we discard must not occupy the worker.
                 continue
             if self._scanner.is_empty:
                 self._head_deadline = monotonic() + self._server.limits.head_timeout_s
@@ -257,6 +260,8 @@ class ServerConnection:
         stream: BodyStream = self._stream
         if limits.body_bytes_per_s and head.content_length != 0:
             stream = PacedBody(stream, limits.body_bytes_per_s, limits.client_timeout_s)
+        if head.content_length is None or head.content_length > _RECEIVE_BYTES:
+            stream = YieldingBody(stream)
         body = RequestInput(
             stream,
             head.content_length,

@@ -22,6 +22,7 @@ from objstore.http.lines import LineAnswers
 from objstore.http.sink import ClientSink
 from objstore.http.status import HTTPStatus, status_line
 from objstore.runtime.green import monotonic
+from objstore.runtime.turns import Turns
 
 __all__ = ["Exchange", "http_date"]
 
@@ -179,9 +180,11 @@ class Exchange:
         if self._has_body:
             if first:
                 self._send_piece(first)
+            turns = Turns()
             for piece in pieces:
                 if piece:
                     self._send_piece(piece)
+                turns.give()
         self._end()
 
     def _send_piece(self, data: bytes) -> None:

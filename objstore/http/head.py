@@ -47,6 +47,7 @@ _TEXT = bytes([0x09, *range(0x20, 0x7F), *range(0x80, 0x100)])
 """Every byte that may stand in a line."""
 
 _NAMES_REMEMBERED = 4096
+_REMEMBERED_NAME_BYTES = 256
 _environ_keys: dict[str, str] = {}
 _lower_names: dict[str, str] = {}
 
@@ -284,7 +285,12 @@ def _fields_one_by_one(
             raise HeadError(HTTPStatus.BAD_REQUEST, f"header {name[:80]!r} is over {limits.line_bytes} bytes")
         key = known.get(name) or learn(name)
         value = value.strip(" \t")
-        fields[key] = _joined(key, fields[key], value) if key in fields else value
+        if key in fields:
+            value = _joined(key, fields[key], value)
+            # The limit of a line is what bounds the work of the parsers and matchers of header values.
+            if len(value) > limits.line_bytes:
+                raise HeadError(HTTPStatus.BAD_REQUEST, f"headers {name[:80]!r} are over {limits.line_bytes} bytes")
+        fields[key] = value
     _drop_shadows(fields)
     return fields
 
@@ -320,7 +326,7 @@ def _environ_key(name: str) -> str:
     if "_" in spelled:
         # Not remembered, so that such a head is never taken for a usual one.
         return f"{_SHADOW}{key}"
-    if len(_environ_keys) < _NAMES_REMEMBERED:
+    if len(_environ_keys) < _NAMES_REMEMBERED and len(name) <= _REMEMBERED_NAME_BYTES:
         _environ_keys[name] = key
     return key
 

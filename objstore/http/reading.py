@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from io import BytesIO
 
 from objstore.http.framing import BodyDecoder, LengthDecoder
 from objstore.http.stream import BodyStream
@@ -55,15 +56,15 @@ class BodyReader:
         """Exactly size bytes but at the end."""
         if self._held and (whole := self._short_body(size)):
             return whole
-        pieces: list[bytes] = []
-        missing = size
-        while missing:
-            piece = self.read_some(missing, timeout_s)
-            if not piece:
-                break
-            pieces.append(piece)
-            missing -= len(piece)
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        piece = self.read_some(size, timeout_s) if size else b""
+        if len(piece) in (0, size) or self.is_done:
+            return piece
+        # A list of the pieces would take a hundred times the size of a body that arrives byte by byte.
+        joined = BytesIO()
+        while piece:
+            size -= joined.write(piece)
+            piece = self.read_some(size, timeout_s) if size else b""
+        return joined.getvalue()
 
     def read_some(self, size: int, timeout_s: float) -> bytes:
         """What is there, at least a byte and at most size; b"" at the end."""
@@ -165,7 +166,9 @@ class BodyReader:
         pieces, rest = self._decoder.feed(data)
         if self._pieces is _NO_PIECES:
             self._pieces = deque()
-        self._pieces.extend(piece for piece in pieces if piece)
+        # Small chunks are joined, so that readers do their work once for each receive and not once for each chunk.
+        if joined := b"".join(pieces):
+            self._pieces.append(joined)
         self.rest = rest
 
     def _take(self, size: int) -> bytes:

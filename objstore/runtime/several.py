@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar, cast
 
 from objstore.runtime import green
+from objstore.runtime.turns import Turns
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -22,11 +23,14 @@ def several(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R
     errors: list[BaseException] = []
 
     def work() -> None:
+        turns = Turns()
         for index in pending:
             try:
                 results[index] = function(items[index])
             except Exception as error:  # The boundary of a job: told to whoever gave it.
                 errors.append(error)
+            # A call that is refused at once, by a policy for example, never waits and so never yields.
+            turns.give()
             if errors:
                 return
 
