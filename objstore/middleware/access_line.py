@@ -34,7 +34,7 @@ _ABSENT = "-"
 _SAFE = "/%:,;=?&+@!$'()*~[]"
 _NEED_NO_QUOTES = re.compile(rf"[A-Za-z0-9_.\n{re.escape(_SAFE)}-]*\Z").match
 """Whether quoting would change nothing in any of several texts, joined by line ends."""
-_PARAMETER = re.compile(r"(?<=[?&])([^=&]+)=([^&]*)")
+_PARAMETER = re.compile(r"(?<=[?&])([^=&?]+)=([^&]*)")
 _SECRET_PARAMETERS = frozenset(
     {"temp_url_sig", "signature", "x-amz-signature", "x-amz-security-token", "awsaccesskeyid", "swiftinfo_sig"}
 )

@@ -11,6 +11,7 @@ Where both are there SCHILY's count. Source: pax(1).
 
 from __future__ import annotations
 
+import re
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator, Mapping
@@ -18,11 +19,22 @@ from dataclasses import dataclass
 from typing import IO, Any, Self
 
 from objstore.middleware.unpacked import Gunzip, Part, Readable, Unpacked, bunzip
+from objstore.runtime.turns import Turns
 
 FORMATS: Mapping[str, Callable[[], Part] | None] = {"tar": None, "tar.gz": Gunzip, "tar.bz2": bunzip}
 """What unpacks each."""
 _DESCRIPTION_BYTES = 1 << 20
 """Headers and records before the content of one file, all together."""
+_RECORDS_MAX = 1024
+"""Of the pax headers of one file, and of the global ones of an archive."""
+_GLOBAL_BYTES_MAX = 64 << 10
+"""Of the global pax headers of an archive, which apply to every file that follows."""
+_NAME_CHARACTERS_MAX = 8192
+"""Twice the longest path that Linux has."""
+_DIGIT_STEPS_MAX = 4096**2
+_PAX_TYPES = (tarfile.XHDTYPE, tarfile.XGLTYPE, tarfile.SOLARIS_XHDTYPE)
+_RECORD_HEAD = re.compile(rb"([0-9]{1,8}) [^=]{1,4096}=")
+_DIGITS = re.compile(rb"[0-9]{16,}")
 _BROKEN = (tarfile.TarError, EOFError, zlib.error, OSError, ValueError, OverflowError, RecursionError, ImportError)
 _TYPE, _META = "user.mime_type", "user.meta."
 
@@ -59,9 +71,18 @@ class _Source:
 
     def __init__(self, stream: Any) -> None:
         self._stream = stream
+        self._peeked = b""
         self.left: int | None = None
 
+    def peek(self, size: int) -> bytes:
+        """The next bytes, which read() then returns again."""
+        self._peeked = self.read(size)
+        return self._peeked
+
     def read(self, size: int) -> bytes:
+        if self._peeked:
+            peeked, self._peeked = self._peeked[:size], self._peeked[size:]
+            return peeked
         if self.left is not None:
             self.left -= size
             if self.left < 0:
@@ -92,6 +113,35 @@ class _Header(tarfile.TarInfo):
                 raise
             raise tarfile.ReadError(f"neither a file nor the end of the archive: {error}") from None
 
+    def _proc_member(self, archive: _Archive) -> tarfile.TarInfo:
+        """tarfile's hook for subclasses: it is called for every header, before the blocks behind it are read."""
+        if self.size < 0:
+            raise tarfile.ReadError("a header has a negative size")
+        if self.type in _PAX_TYPES:
+            archive.check_pax_header(self)
+        member: tarfile.TarInfo = super()._proc_member(archive)  # type: ignore[misc]  # Not in typeshed.
+        return member
+
+
+def _record_count(data: bytes, size: int) -> int:
+    """The number of records in a pax header of `size` bytes. data: with its padding. Raises tarfile.ReadError.
+
+    Before Python 3.11.10 and 3.12.6, tarfile takes quadratic time for records that overlap and for long runs of digits
+    (CVE-2024-6232), so it gets to see neither.
+    """
+    count = position = 0
+    while position < size and data[position : position + 1] != b"\0" and count <= _RECORDS_MAX:
+        head = _RECORD_HEAD.match(data, position)
+        end = position + int(head[1]) if head is not None else 0
+        if head is None or not head.end() < end <= size or data[end - 1 : end] != b"\n":
+            raise tarfile.ReadError("a pax header has a malformed record")
+        count, position = count + 1, end
+    if count <= _RECORDS_MAX and data[position:].strip(b"\0"):
+        raise tarfile.ReadError("a pax header has data behind its last record")
+    if sum(len(digits) ** 2 for digits in _DIGITS.findall(data)) > _DIGIT_STEPS_MAX:
+        raise tarfile.ReadError("a pax header has too many digits in a row")
+    return count
+
 
 class _Archive(tarfile.TarFile):
     """Reads every archive of a file that has several, as `cat a.tar b.tar` makes it.
@@ -103,15 +153,29 @@ class _Archive(tarfile.TarFile):
 
     def __init__(self, name: Any, mode: Any, fileobj: Any, **options: Any) -> None:
         self._source = _Source(fileobj)
+        self._record_count = self._global_bytes = 0
         super().__init__(name, mode, self._source, **options)  # type: ignore[arg-type]  # Nothing is written.
+
+    def check_pax_header(self, header: tarfile.TarInfo) -> None:
+        """Raises tarfile.ReadError if the records that follow are malformed or over a limit."""
+        if header.type == tarfile.XGLTYPE:
+            self._global_bytes += header.size
+            if self._global_bytes > _GLOBAL_BYTES_MAX:
+                raise tarfile.ReadError(f"the global pax headers are longer than {_GLOBAL_BYTES_MAX} bytes")
+        padded = header.size + -header.size % tarfile.BLOCKSIZE
+        self._record_count += _record_count(self._source.peek(padded), header.size)
+        if self._record_count > _RECORDS_MAX:
+            raise tarfile.ReadError(f"a file has more than {_RECORDS_MAX} pax records")
 
     def next(self) -> tarfile.TarInfo | None:
         self._source.left = _DESCRIPTION_BYTES
+        self._record_count = len(self.pax_headers)
         try:
             while (info := super().next()) is None and self.offset < self._source.tell():
                 # It ended with a block of zeros. What follows is more of them, or an archive with headers of its own.
                 self.offset = self._source.tell()
                 self.pax_headers = {}
+                self._record_count = self._global_bytes = 0
             return info
         finally:
             self._source.left = None
@@ -128,7 +192,9 @@ def members(source: Readable, format_: str) -> Iterator[Member]:
             encoding="utf-8",
             errors="surrogateescape",
         ) as archive:
+            turns = Turns()
             while (info := archive.next()) is not None:
+                turns.give()
                 archive.members = []  # Or every header of the archive is kept.
                 if info.isreg():
                     content = archive.extractfile(info)
@@ -139,6 +205,8 @@ def members(source: Readable, format_: str) -> Iterator[Member]:
 
 
 def _plain(name: str) -> str:
+    if len(name) > _NAME_CHARACTERS_MAX:
+        raise ArchiveError(f"the name of a file is longer than {_NAME_CHARACTERS_MAX} characters")
     while name.startswith(("/", "./")):
         name = name.partition("/")[2]
     return name

@@ -31,6 +31,7 @@ SOURCE = "BD"
 _LINE_BYTES = 4 << 10
 """Above the name of any object and its container, percent-encoded."""
 _NAME_BYTES = 3900
+_BLANK_LINES_MAX = 100_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,8 +124,8 @@ def _names_object(line: bytes) -> bool:
 
 def _lines(body: RequestBody) -> Iterator[bytes]:
     """Lines without blanks around them, empty ones left out. Raises NotThisText for what no line of names can be, and
-    _TooMany for one that is longer than any name."""
-    is_first = True
+    _TooMany for one that is longer than any name, or for too many empty ones."""
+    is_first, blank_count = True, 0
     while line := body.readline(_LINE_BYTES):
         name = (without_mark(line) if is_first else line).strip()
         is_first = False
@@ -135,6 +136,8 @@ def _lines(body: RequestBody) -> Iterator[bytes]:
             raise _TooMany("Invalid File Name")
         if name:
             yield name
+        elif (blank_count := blank_count + 1) > _BLANK_LINES_MAX:
+            raise _TooMany(f"Maximum blank lines: {_BLANK_LINES_MAX} per request")
 
 
 def _numbered(lines: Iterator[bytes], most: int) -> Iterator[bytes]:

@@ -6,13 +6,18 @@ CPU time of the thread, not time that passes: a busy machine fails nobody.
 from __future__ import annotations
 
 import functools
+import gc
 import resource
 import time
+import tracemalloc
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+import greenlet
+
 CPU_S_MAX = 1.0
 GROWTH_KB_MAX = 50 * 1024
+STALL_S_MAX = 0.5
 
 
 @contextmanager
@@ -41,3 +46,39 @@ def memory() -> Iterator[None]:
     yield
     grown = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before
     assert grown < GROWTH_KB_MAX, f"{grown} KiB more at the peak"
+
+
+@contextmanager
+def no_stall(most_s: float = STALL_S_MAX) -> Iterator[None]:
+    """No green thread uses more than most_s of CPU without yielding, so other requests never wait for longer."""
+    last_s, longest_s = time.thread_time(), 0.0
+
+    def switched(*_: object) -> None:
+        nonlocal last_s, longest_s
+        now_s = time.thread_time()
+        last_s, longest_s = now_s, max(longest_s, now_s - last_s)
+
+    # A full collection takes time for everything that earlier tests have left in this process.
+    was_collecting = gc.isenabled()
+    gc.disable()
+    previous = greenlet.settrace(switched)
+    try:
+        yield
+        switched()
+    finally:
+        greenlet.settrace(previous)
+        if was_collecting:
+            gc.enable()
+    assert longest_s < most_s, f"{longest_s:.2f} s of CPU without yielding"
+
+
+@contextmanager
+def allocations(most_bytes: int) -> Iterator[None]:
+    """The peak of what Python allocates inside. Unlike memory(), it does not depend on earlier tests; it is slow."""
+    tracemalloc.start()
+    try:
+        yield
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert peak < most_bytes, f"{peak >> 10} KiB allocated at the peak"

@@ -20,6 +20,7 @@ from objstore.http.subrequest import SubResponse
 from objstore.middleware.segments.collection import Collected, Collection, Content
 from objstore.middleware.segments.piece import Open, Part, Piece, opened
 from objstore.runtime import green
+from objstore.runtime.turns import Turns
 
 AHEAD_COUNT = 8
 AHEAD_BYTES = 4 << 20
@@ -145,7 +146,9 @@ class SegmentBody:
                 part.close()
 
     def _each(self) -> Iterator[Content]:
+        turns = Turns()
         while self._ahead or self._fill():
+            turns.give()  # Inline data is sent without any wait for a server.
             part = self._ahead.popleft()
             if isinstance(part, bytes):
                 self._ahead_bytes -= len(part)

@@ -21,6 +21,11 @@ from objstore.core.ranges import RangeSpec
 _WITH_PATH = frozenset({"path", "etag", "size_bytes", "range"})
 _WITH_DATA = frozenset({"data"})
 _DIGITS_AT_MOST = 18
+_PATH_CHARACTERS_MAX = 4096
+_ENTRIES_PER_SEGMENT = 10
+"""A manifest may have this many entries, inline data included, for each segment that it may have."""
+_VALUES_PER_ENTRY = 10
+"""An entry is an object with up to four keys and four values."""
 
 
 class NotAManifest(DomainError):
@@ -28,8 +33,8 @@ class NotAManifest(DomainError):
 
 
 class TooManySegments(DomainError):
-    def __init__(self, most: int) -> None:
-        super().__init__(f"Number of segments must be <= {most}")
+    def __init__(self, most: int, what: str = "segments") -> None:
+        super().__init__(f"Number of {what} must be <= {most}")
 
 
 class BadEntries(DomainError):
@@ -54,7 +59,10 @@ class WantedSegment:
 def parse(body: bytes, own_name: str, most: int) -> list[WantedSegment]:
     """own_name: /container/object of the manifest itself. Raises NotAManifest, TooManySegments or BadEntries."""
     try:
-        entries = json.loads(body)
+        text = body.decode(json.detect_encoding(body), "surrogatepass")
+        if _has_more_values(text, most * _ENTRIES_PER_SEGMENT * _VALUES_PER_ENTRY):
+            raise NotAManifest(f"Manifest has more JSON values than {most} segments can have.")
+        entries = json.loads(text)
     except (ValueError, RecursionError) as error:
         raise NotAManifest(f"Manifest must be valid JSON: {error}.") from None
     if not isinstance(entries, list):
@@ -63,6 +71,8 @@ def parse(body: bytes, own_name: str, most: int) -> list[WantedSegment]:
         raise NotAManifest("Manifest must name at least one segment.")
     if sum(not (isinstance(entry, dict) and "data" in entry) for entry in entries) > most:
         raise TooManySegments(most)
+    if len(entries) > most * _ENTRIES_PER_SEGMENT:
+        raise TooManySegments(most * _ENTRIES_PER_SEGMENT, "segments, inline data included,")
     problems: list[str] = []
     wanted = []
     for index, entry in enumerate(entries):
@@ -76,6 +86,18 @@ def parse(body: bytes, own_name: str, most: int) -> list[WantedSegment]:
     if problems:
         raise BadEntries(problems)
     return wanted
+
+
+def _has_more_values(text: str, most: int) -> bool:
+    """Whether JSON text has more than `most` strings, or more than `most` arrays, objects and commas.
+
+    json.loads() cannot be interrupted, and 8 MiB of `[],` would become 200 MiB of lists.
+    """
+    unescaped = text.replace("\\\\", "").replace('\\"', "")
+    if unescaped.count('"') > 2 * most:
+        return True
+    outside_strings = "".join(unescaped.split('"')[::2])
+    return sum(map(outside_strings.count, "[{,")) > most
 
 
 def _segment(entry: Any, own_name: str) -> WantedSegment | str:
@@ -117,7 +139,7 @@ def _inline(entry: dict[str, Any]) -> WantedSegment | str:
 
 def _name(path: Any) -> str:
     """/container/object, or ''."""
-    if not isinstance(path, str):
+    if not isinstance(path, str) or len(path) > _PATH_CHARACTERS_MAX:
         return ""
     name = "/" + path.lstrip("/")
     container, slash, obj = name[1:].partition("/")
@@ -143,7 +165,7 @@ def _size(value: Any) -> int | str | None:
 def _range(value: Any) -> RangeSpec | str | None:
     if value is None or value == "":
         return None
-    specs = ranges.parse(f"bytes={value}") if isinstance(value, str) and "=" not in value else None
-    if specs is None or len(specs) != 1:
+    specs = ranges.parse(f"bytes={value}") if isinstance(value, str) and "=" not in value and "," not in value else None
+    if specs is None:
         return "range must be one range of bytes such as 0-99"
     return specs[0]
