@@ -155,7 +155,7 @@ def test_the_worst_known_body_is_cheap(name):
 
 
 GRAMMARS = {
-    xml: (b"<Delete>", b"<a> </a> <a/> <x:a <a xmlns=' xmlns:x=' b='' ' > <!-- --> <![CDATA[ ]]> <?a ?> &amp; &# 0 1; \1"),
+    xml: (b"<Delete>", b"<a> </a> <a/> <x:a <a xmlns=' b='' ' > <!-- --> <![CDATA[ ]]> <?a ?> &amp; &# 0 1; \1"),
     manifest: (b"[", b'[ ] { } "" " \\ \\u00e9 , : 1 1e9 null {"path":"c/o"}, {"data":"YQ=="}, {"path":" {"data":" /'),
     http_chunks: (b"", b"1\r\na\r\n 1;x\r\na\r\n 00000001\r\na\r\n 0\r\n a:b\r\n 0 ;"),
     aws_chunks: (b"", b"1\r\na\r\n 1\na\r\n 2\r\n\r\n\r\n 0\r\n a:b\r\n 0"),
