@@ -23,6 +23,7 @@ from objstore.config.server import FOR_PEOPLE
 from objstore.core.limits import Limits
 from objstore.http import request_counts
 from objstore.http.environ import Note, WSGIApp
+from objstore.http.gateways import TrustedGateways
 from objstore.http.head import BACKEND_LIMITS, HeadLimits
 from objstore.http.pool import ConnectionPool
 from objstore.http.request_counts import GAUGE_INTERVAL_S, RequestCounts
@@ -176,9 +177,15 @@ def http_server(
         logger=logging.getLogger(f"objstore.{server.role}"),
         tls=tls,
         requires_proxy_line=server.settings.require_proxy_protocol,
+        gateways=_gateways(server),
         admits=_admits(server),
         note=note,
     )
+
+
+def _gateways(server: ServerFile) -> TrustedGateways | None:
+    networks = server.settings.trusted_gateways
+    return TrustedGateways(networks) if networks and server.role in FOR_PEOPLE else None
 
 
 def _admits(server: ServerFile) -> Callable[[str], bool] | None:

@@ -108,6 +108,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "client_timeout in all; 0: no such limit.",
         advanced=True,
     )
+    trusted_gateways: tuple[Network, ...] = setting(
+        "",
+        networks,
+        "Proxy and console: the addresses and networks of gateways whose X-Forwarded-For, X-Forwarded-Proto and "
+        "Forwarded headers name the client, for policies, temporary URLs, login throttling and logs.",
+    )
     require_proxy_protocol: bool = setting(
         "false",
         boolean,

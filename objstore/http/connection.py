@@ -246,6 +246,8 @@ class ServerConnection:
             self._park_or_end()
             return False
         address = client_address(plain.try_recv(end) or b"")
+        if self._server.gateways is not None and self._client[0] not in self._server.gateways:
+            raise HeadError(HTTPStatus.BAD_REQUEST, "a PROXY line from an address that is not in trusted_gateways")
         if address is not None:
             self._client = address
         self._proxied = None
@@ -297,7 +299,8 @@ class ServerConnection:
         return True
 
     def _environ(self, head: RequestHead, body: RequestInput) -> Environ:
-        return {
+        """Raises HeadError."""
+        environ = {
             **self._server.environ,
             **head.fields,
             "REMOTE_ADDR": self._client[0],
@@ -310,6 +313,9 @@ class ServerConnection:
             "wsgi.input": body,
             FINISH: [],
         }
+        if self._server.gateways is not None:
+            self._server.gateways.resolve(environ)
+        return environ
 
     def _discard(self, body: RequestInput) -> bool:
         """Read away what the application left of the request body; False when that is too much or too slow."""

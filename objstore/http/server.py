@@ -20,6 +20,7 @@ from typing import Any
 from objstore.http.connection import ServerConnection
 from objstore.http.environ import Environ, Note, WSGIApp
 from objstore.http.framing import FramingLimits
+from objstore.http.gateways import TrustedGateways
 from objstore.http.head import HeadLimits
 from objstore.http.stream import PlainStream, prepare
 from objstore.http.tls import TlsStream
@@ -72,16 +73,19 @@ class Server:
         logger: logging.Logger,
         tls: ssl.SSLContext | None = None,
         requires_proxy_line: bool = False,
+        gateways: TrustedGateways | None = None,
         admits: Callable[[str], bool] | None = None,
         note: Note | None = None,
     ) -> None:
         """sock: bound and listening; it stays the caller's to close. tls: see http.tls.server_context.
         requires_proxy_line: every connection begins with a PROXY line (http/proxy_line.py). admits(address): whether
-        a peer may connect; None: all may. note: takes what there is to count of every exchange."""
+        a peer may connect; None: all may. note: takes what there is to count of every exchange. gateways: the peers
+        that may name the client; None: no forwarding header counts."""
         self.app = app
         self.limits = limits or ServerLimits()
         self.logger = logger
         self.note = note
+        self.gateways = gateways
         self.is_draining = False
         self.discard_bytes = self.limits.discard_bytes
         self.parked: dict[ServerConnection, None] = {}

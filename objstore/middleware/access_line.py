@@ -19,6 +19,7 @@ from urllib.parse import quote, unquote_plus
 from objstore.core.errors import InvalidName
 from objstore.core.names import ClientPath
 from objstore.http.environ import SOURCE, TRANSACTION_ID, Environ, Outcome, client_path_of
+from objstore.http.gateways import GATEWAY_ADDRESS
 from objstore.http.status import CLIENT_CLOSED_REQUEST
 from objstore.wire.request import POLICY_INDEX
 
@@ -184,13 +185,10 @@ def _header(key: str) -> Field:
     return lambda exchange, _: exchange.environ.get(key)
 
 
-def _client_ip(exchange: Exchange, _: Disclosure) -> str | None:
-    """Who says to have asked, as a load balancer tells; for reading only, nothing is allowed because of it."""
-    environ = exchange.environ
-    forwarded = (
-        environ.get("HTTP_X_CLUSTER_CLIENT_IP") or environ.get("HTTP_X_FORWARDED_FOR", "").partition(",")[0].strip()
-    )
-    return forwarded or environ.get("REMOTE_ADDR")
+def _remote_addr(exchange: Exchange, _: Disclosure) -> str | None:
+    """The peer of the connection. It differs from client_ip behind a trusted gateway."""
+    address: str | None = exchange.environ.get(GATEWAY_ADDRESS) or exchange.environ.get("REMOTE_ADDR")
+    return address
 
 
 def _status(exchange: Exchange, _: Disclosure) -> str:
@@ -251,7 +249,7 @@ _TIMES: Mapping[str, Callable[[Exchange], float]] = {
 }
 
 _ENVIRON_FIELDS: Mapping[str, str] = {
-    "remote_addr": "REMOTE_ADDR",
+    "client_ip": "REMOTE_ADDR",
     "protocol": "SERVER_PROTOCOL",
     "user_agent": "HTTP_USER_AGENT",
     "client_etag": "HTTP_ETAG",
@@ -263,7 +261,7 @@ _ENVIRON_FIELDS: Mapping[str, str] = {
 
 _RAW_FIELDS: Mapping[str, Field] = {
     **{name: _header(key) for name, key in _ENVIRON_FIELDS.items()},
-    "client_ip": _client_ip,
+    "remote_addr": _remote_addr,
     "method": lambda exchange, _: exchange.method,
     "path": lambda exchange, disclosure: without_secrets(exchange.target, disclosure),
     "referer": lambda exchange, disclosure: without_secrets(exchange.environ.get("HTTP_REFERER", ""), disclosure),

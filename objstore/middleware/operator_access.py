@@ -15,7 +15,14 @@ from objstore.http.environ import RESELLER, Environ
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
 
-_PASSED_ON = ("HTTP_X_FORWARDED_FOR", "HTTP_FORWARDED", "HTTP_VIA", "HTTP_X_REAL_IP", "HTTP_X_CLUSTER_CLIENT_IP")
+_PASSED_ON = (
+    "HTTP_FORWARDED",
+    "HTTP_VIA",
+    "HTTP_X_CLUSTER_CLIENT_IP",
+    "HTTP_X_FORWARDED_FOR",
+    "HTTP_X_FORWARDED_PROTO",
+    "HTTP_X_REAL_IP",
+)
 
 
 def refusal(environ: Environ) -> Response | None:

@@ -37,6 +37,7 @@ from objstore.http.environ import (
     WSGIApp,
     client_path_of,
 )
+from objstore.http.gateways import url_scheme
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.subrequest import SubResponse, call, child_environ
@@ -218,7 +219,7 @@ class Visit:
         host = self._environ.get(CLIENT_HOST) or self._environ.get("HTTP_HOST")
         if not host:
             return ""
-        scheme = self._url_base.rstrip(":") or self._environ.get("wsgi.url_scheme", "http")
+        scheme = self._url_base.rstrip(":") or url_scheme(self._environ)
         return f"{scheme}://{quote(host, safe=_HOST)}"
 
     # Asking

@@ -40,6 +40,7 @@ from objstore.http.environ import (
     WSGIApp,
     client_path_of,
 )
+from objstore.http.gateways import url_scheme
 from objstore.http.request import Request
 from objstore.http.response import HTML, Response, page
 from objstore.http.status import HTTPStatus
@@ -352,7 +353,7 @@ class Tempauth:
     def _storage_url(self, environ: Environ, user: User) -> str:
         scheme = self._settings.storage_url_scheme
         if scheme == "default":
-            scheme = environ.get("wsgi.url_scheme", "http")
+            scheme = url_scheme(environ)
         host = environ.get("HTTP_HOST") or f"{environ.get('SERVER_NAME', 'localhost')}:{environ.get('SERVER_PORT', 80)}"
         url = user.storage_url or f"$HOST/v1/{quoted(self._prefixes[0] + user.account)}"
         return url.replace("$HOST", f"{scheme}://{host}")

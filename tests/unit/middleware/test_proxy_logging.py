@@ -144,11 +144,11 @@ def test_absent_fields_are_dashes(log):
     ("headers", "shown"),
     [
         ({}, "127.0.0.1"),
-        ({"X-Forwarded-For": "10.0.0.1, 10.0.0.2"}, "10.0.0.1"),
-        ({"X-Forwarded-For": "10.0.0.1", "X-Cluster-Client-Ip": "10.0.0.9"}, "10.0.0.9"),
+        ({"X-Forwarded-For": "10.0.0.1, 10.0.0.2"}, "127.0.0.1"),
+        ({"X-Forwarded-For": "10.0.0.1", "X-Cluster-Client-Ip": "10.0.0.9"}, "127.0.0.1"),
     ],
 )
-def test_client_ip(log, headers, shown):
+def test_an_untrusted_header_does_not_change_the_logged_client(log, headers, shown):
     assert line(log, "{client_ip} {remote_addr}", headers=headers) == f"{shown} 127.0.0.1"
 
 
