@@ -20,6 +20,7 @@ from objstore.core.names import quoted, text_of
 from objstore.core.uploads import KEY, PART_NUMBER_MAX, PARTS, S3_ETAG, UPLOAD_ID, State, upload_name
 from objstore.http import environ as keys
 from objstore.http.environ import Hidden, KnownSegment
+from objstore.http.gateways import url_scheme
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.runtime.several import several
@@ -292,7 +293,7 @@ _VERSION = "x-object-sysmeta-objstore-version"
 
 def _answer(call: Call, result: _Result) -> Response:
     environ = call.environ
-    place = f"{environ.get('wsgi.url_scheme', 'http')}://{environ.get('HTTP_HOST', '')}"
+    place = f"{url_scheme(environ)}://{environ.get('HTTP_HOST', '')}"
     content: list[tuple[str, Content]] = [
         ("Location", place + quoted(text_of(environ["PATH_INFO"]))),
         ("Bucket", call.bucket),
