@@ -360,6 +360,8 @@ _FAILURES = {
     HTTPStatus.LENGTH_REQUIRED: "MissingContentLength",
     HTTPStatus.PRECONDITION_FAILED: "PreconditionFailed",
     HTTPStatus.REQUEST_ENTITY_TOO_LARGE: "EntityTooLarge",
+    HTTPStatus.REQUEST_URI_TOO_LONG: "InvalidRequest",
+    HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE: "InvalidRequest",
     HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE: "InvalidRange",
     HTTPStatus.UNPROCESSABLE_ENTITY: "BadDigest",
     498: "SlowDown",
