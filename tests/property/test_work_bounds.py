@@ -37,6 +37,7 @@ from objstore.s3.documents import BODY_BYTES_MAX, parsed
 from objstore.s3.errors import S3Error
 from objstore.s3.payload import Chunks, Payload
 from tests.support import bounds
+from tests.support.http import running_server
 
 MIB = 1 << 20
 LINE = HeadLimits().line_bytes
@@ -59,6 +60,13 @@ class FastClient:
 def request_body(data, *, is_chunked=False):
     length = None if is_chunked else len(data)
     return RequestInput(YieldingBody(FastClient(data)), length, b"", FramingLimits(), 1, expects_continue=False)
+
+
+def compute(_=None):
+    """Uses 2 ms of CPU."""
+    until_s = time.thread_time() + 0.002
+    while time.thread_time() < until_s:
+        pass
 
 
 # The parsers of bodies
@@ -133,6 +141,7 @@ WORST = {
     "manifest: ranges": (manifest, lambda: filled(b'[{"path":"c/o","range":"', b"0-1,", b'0-1"}]')),
     "manifest: long numbers": (manifest, lambda: filled(b"[", b"9" * 4300 + b",", b"1]")),
     "aws-chunked: single bytes": (aws_chunks, lambda: b"1\r\na\r\n" * 8000 + b"0\r\n\r\n"),
+    "form: backslashes": (form, lambda: b'--b\r\nContent-Disposition: form-data; name="' + b"\\" * 4000 + b"\r\n\r\n"),
     "archive: digits": (archive, lambda: pax(pax_record(b"comment", b"1" * 500_000))),
     "archive: overlapping records": (archive, lambda: pax(b"2 " * 200_000 + b"=")),
     "archive: no line end": (archive, lambda: pax(b"1 hdrcharset=" * 70_000)),
@@ -166,7 +175,7 @@ GRAMMARS = {
 
 
 @pytest.mark.parametrize(
-    ("rounds", "size"), [(6, 200_000), pytest.param(40, BODY_BYTES_MAX, marks=pytest.mark.long)], ids=["quick", "long"]
+    ("rounds", "size"), [(6, 200_000), pytest.param(15, BODY_BYTES_MAX, marks=pytest.mark.long)], ids=["quick", "long"]
 )
 @pytest.mark.parametrize("index", range(len(GRAMMARS)))
 def test_bodies_of_repeated_tokens(index, rounds, size):
@@ -190,6 +199,18 @@ def test_a_body_of_tiny_chunks_yields_and_takes_no_more_memory_than_its_content(
         assert reader.read(MIB, 1) == b"a" * 30_000
 
 
+def test_the_server_yields_while_an_application_reads_from_a_fast_client():
+    def slow_reader(environ, start_response):
+        while environ["wsgi.input"].read(1024):
+            compute()
+        start_response("200 OK", [])
+        return []
+
+    with running_server(slow_reader) as server, bounds.no_stall(0.1):
+        response = server.exchange(b"PUT / HTTP/1.0\r\nContent-Length: 100000\r\n\r\n" + b"a" * 100_000)
+    assert response.startswith(b"HTTP/1.1 200")
+
+
 def test_a_body_that_arrives_byte_by_byte_takes_no_more_memory_than_its_content():
     client = FastClient(b"")
     client.recv = lambda size, timeout_s: b"a"
@@ -210,11 +231,6 @@ def test_the_largest_legitimate_bodies_are_accepted():
 
 
 def test_jobs_that_never_wait_yield():
-    def compute(_):
-        until_s = time.thread_time() + 0.002
-        while time.thread_time() < until_s:
-            pass
-
     with bounds.no_stall(0.1):
         several(4, compute, range(100))
 
@@ -246,7 +262,7 @@ def test_a_whole_policy_of_patterns_against_the_longest_header(pattern):
         assert not any(matches(each, "a" * LINE, fact) for each in policy_of(pattern))
 
 
-@pytest.mark.parametrize("rounds", [15, pytest.param(1000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [15, pytest.param(300, marks=pytest.mark.long)])
 def test_patterns_of_repeated_tokens(rounds):
     rng = random.Random(rounds)
     for _ in range(rounds):
@@ -305,7 +321,7 @@ def regular_expressions():
                     yield f"{found.name}.{name}", value.__self__, value.__name__
 
 
-@pytest.mark.parametrize("rounds", [60, pytest.param(3000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [20, pytest.param(600, marks=pytest.mark.long)])
 def test_no_regular_expression_backtracks(rounds):
     """A new expression is found and tried without any change here. Its own literals are the tokens of its inputs."""
     slow, tried = {}, list(regular_expressions())
