@@ -372,21 +372,20 @@ def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
     """of_accounts: actions that are about no bucket, where the policy can have some. Raises BadRequest for an action
     that there is not, or that none of the resources can be about: such a statement would do nothing, and somebody
     relies on it."""
-    for pattern in statement.actions.patterns:
-        fitting = {name for name in OF_OBJECTS | OF_BUCKETS | of_accounts if matches(pattern, name.lower())}
-        if not fitting:
-            raise BadRequest(f"Policy has invalid action: {pattern[:64]}")
-        if statement.actions.is_inverted or statement.resources.is_inverted:
-            continue
-        has_objects = any("/" in each or each.endswith("*") for each in statement.resources.patterns)
-        has_bucket = any("/" not in each for each in statement.resources.patterns)
-        is_usable = (
-            (has_objects and fitting & OF_OBJECTS)
-            or (has_bucket and fitting & OF_BUCKETS)
-            or ("*" in statement.resources.patterns and fitting & of_accounts)
+    known = usable = OF_OBJECTS | OF_BUCKETS | of_accounts
+    if not (statement.actions.is_inverted or statement.resources.is_inverted):
+        resources = statement.resources.patterns
+        usable = frozenset().union(
+            OF_OBJECTS if any("/" in each or each.endswith("*") for each in resources) else (),
+            OF_BUCKETS if any("/" not in each for each in resources) else (),
+            of_accounts if "*" in resources else (),
         )
-        if not is_usable:
+    for pattern in dict.fromkeys(statement.actions.patterns):
+        if any(matches(pattern, name.lower()) for name in usable):
+            continue
+        if any(matches(pattern, name.lower()) for name in known):
             raise BadRequest(f"Action does not apply to any resource(s) in statement: {pattern[:64]}")
+        raise BadRequest(f"Policy has invalid action: {pattern[:64]}")
 
 
 def _is_narrow(condition: Condition) -> bool:

@@ -40,17 +40,20 @@ JUDGED = frozenset(key for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if not ke
 }
 """The keys that may be used as policy variables."""
 
-Compare = Callable[[str, Any], bool]
+Compare = Callable[[Any, Any], bool]
 Read = Callable[[str], Any]
 """A value of the policy, as Compare takes it. Raises ValueError."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Operator:
+    """parse: converts a value of the request, once for all values of the policy. Raises ValueError."""
+
     compare: Compare
     read: Read
     is_negated: bool = False
     takes_variables: bool = False
+    parse: Read = str
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,10 +77,14 @@ class Condition:
 
     def _is_met(self, value: str, facts: Facts) -> bool:
         wanted: Sequence[Any] = self.wanted
+        try:
+            parsed = self.operator.parse(value)
+        except ValueError:
+            return self.operator.is_negated
         if self.operator.takes_variables:
             fact = single(facts)
-            return any(self.operator.compare(value, (text, fact)) for text in wanted) != self.operator.is_negated
-        return any(self.operator.compare(value, each) for each in wanted) != self.operator.is_negated
+            return any(self.operator.compare(parsed, (text, fact)) for text in wanted) != self.operator.is_negated
+        return any(self.operator.compare(parsed, each) for each in wanted) != self.operator.is_negated
 
     @property
     def fixes_value(self) -> bool:
@@ -166,8 +173,9 @@ def _string(value: str, wanted: tuple[str, Fact]) -> bool:
 
 
 def _string_ignoring_case(value: str, wanted: tuple[str, Fact]) -> bool:
+    """value: in lower case."""
     text = resolved(*wanted)
-    return text is not None and text.lower() == value.lower()
+    return text is not None and text.lower() == value
 
 
 def _like(value: str, wanted: tuple[str, Fact]) -> bool:
@@ -189,23 +197,12 @@ def _moment(text: str) -> float:
     return (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
 
 
-def _as_read(read: Callable[[str], float], compare: Callable[[float, float], bool]) -> Compare:
-    def judged(value: str, wanted: float) -> bool:
-        try:
-            return compare(read(value), wanted)
-        except ValueError:
-            return False
-
-    return judged
+def _address(text: str) -> Any:
+    address = ip_address(text.partition("%")[0])
+    return (address.ipv4_mapped or address) if isinstance(address, IPv6Address) else address
 
 
-def _is_in_network(value: str, network: Any) -> bool:
-    try:
-        address = ip_address(value.partition("%")[0])
-    except ValueError:
-        return False
-    if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
-        address = address.ipv4_mapped
+def _is_in_network(address: Any, network: Any) -> bool:
     return address in network
 
 
@@ -215,25 +212,25 @@ def _boolean(text: str) -> bool:
     return text.lower() == "true"
 
 
-def _is_boolean(value: str, wanted: bool) -> bool:
-    return value.lower() == str(wanted).lower()
-
-
-_NULL = _Operator(_is_boolean, _boolean)
+_NULL = _Operator(eq, _boolean)
 _OPERATORS: dict[str, _Operator] = {
     "stringequals": _Operator(_string, str, takes_variables=True),
     "stringnotequals": _Operator(_string, str, is_negated=True, takes_variables=True),
-    "stringequalsignorecase": _Operator(_string_ignoring_case, str, takes_variables=True),
-    "stringnotequalsignorecase": _Operator(_string_ignoring_case, str, is_negated=True, takes_variables=True),
+    "stringequalsignorecase": _Operator(_string_ignoring_case, str, takes_variables=True, parse=str.lower),
+    "stringnotequalsignorecase": _Operator(
+        _string_ignoring_case, str, is_negated=True, takes_variables=True, parse=str.lower
+    ),
     "stringlike": _Operator(_like, str, takes_variables=True),
     "stringnotlike": _Operator(_like, str, is_negated=True, takes_variables=True),
     "arnequals": _Operator(_like, str, takes_variables=True),
     "arnlike": _Operator(_like, str, takes_variables=True),
     "arnnotequals": _Operator(_like, str, is_negated=True, takes_variables=True),
     "arnnotlike": _Operator(_like, str, is_negated=True, takes_variables=True),
-    "bool": _Operator(_is_boolean, _boolean),
-    "ipaddress": _Operator(_is_in_network, lambda text: ip_network(text, strict=False)),
-    "notipaddress": _Operator(_is_in_network, lambda text: ip_network(text, strict=False), is_negated=True),
+    "bool": _Operator(eq, _boolean, parse=_boolean),
+    "ipaddress": _Operator(_is_in_network, lambda text: ip_network(text, strict=False), parse=_address),
+    "notipaddress": _Operator(
+        _is_in_network, lambda text: ip_network(text, strict=False), is_negated=True, parse=_address
+    ),
     "null": _NULL,
 }
 for _suffix, _compare, _is_negated in (
@@ -244,5 +241,5 @@ for _suffix, _compare, _is_negated in (
     ("greaterthan", gt, False),
     ("greaterthanequals", ge, False),
 ):
-    _OPERATORS[f"numeric{_suffix}"] = _Operator(_as_read(_number, _compare), _number, _is_negated)
-    _OPERATORS[f"date{_suffix}"] = _Operator(_as_read(_moment, _compare), _moment, _is_negated)
+    _OPERATORS[f"numeric{_suffix}"] = _Operator(_compare, _number, _is_negated, parse=_number)
+    _OPERATORS[f"date{_suffix}"] = _Operator(_compare, _moment, _is_negated, parse=_moment)
