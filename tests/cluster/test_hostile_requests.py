@@ -126,21 +126,31 @@ def test_a_policy_with_thousands_of_action_patterns(cluster, s3, servers):
         assert cluster.ask("GET", "/actions/o").status in (403, 404)
 
 
+MANY_TAGS = {"x-amz-tagging": "a&" * 3500}
+LONG_TAGS = {"x-amz-tagging": "&".join(f"{letter * 128}={'a' * 256}" for letter in "abcdefghij")}
+LONG_REFERER = {"Referer": "\xe9" * 4000}
+
+
 @pytest.mark.parametrize(
-    ("action", "key", "value"),
+    ("method", "operator", "key", "value", "headers"),
     [
-        ("s3:PutObject", "s3:RequestObjectTagKeys", "*?{}*"),
-        ("s3:GetObject", "s3:RequestObjectTagKeys", "*?{}*"),
-        ("s3:GetObject", "aws:Referer", "${{aws:referer}}{}"),
+        ("PUT", "ForAnyValue:StringLike", "s3:RequestObjectTagKeys", "*?{}*", MANY_TAGS),
+        ("PUT", "ForAnyValue:StringLike", "s3:RequestObjectTagKeys", "*a?{}*", LONG_TAGS),
+        ("GET", "ForAnyValue:StringLike", "s3:RequestObjectTagKeys", "*?{}*", MANY_TAGS),
+        ("GET", "StringLike", "aws:Referer", "*${{aws:referer}}{}*", LONG_REFERER),
+        ("GET", "StringEqualsIgnoreCase", "aws:Referer", "${{aws:referer}}{}", LONG_REFERER),
+        ("GET", "StringEqualsIgnoreCase", "aws:Referer", "{}", LONG_REFERER),
+        ("GET", "NumericEquals", "aws:Referer", "{}", {"Referer": "9" * 8000}),
+        ("GET", "DateEquals", "aws:Referer", "{}", {"Referer": "9" * 7999 + "x"}),
+        ("GET", "IpAddress", "aws:Referer", "::{}", {"Referer": ":" * 8000}),
     ],
 )
-def test_a_policy_of_many_values_against_a_request_of_many_values(cluster, s3, servers, action, key, value):
+def test_a_policy_of_many_values_against_long_headers(cluster, s3, servers, method, operator, key, value, headers):
     s3("PUT", "/values")
     values = [value.format(number) for number in range(19_000 // (len(value) + 5))]
-    if s3("PUT", "/values?policy", policy("values", action, {"ForAnyValue:StringLike": {key: values}})).status == 204:
-        headers = {"x-amz-tagging": "a&" * 3500, "Referer": "\xe9" * 4000}
-        with cheap(servers):
-            assert cluster.ask(action[3:6].upper(), "/values/o", headers).status in (400, 403)
+    assert s3("PUT", "/values?policy", policy("values", "s3:*", {operator: {key: values}})).status == 204
+    with cheap(servers):
+        assert cluster.ask(method, "/values/o", headers).status in (400, 403)
 
 
 def test_other_requests_are_served_during_an_expensive_multi_delete(cluster, s3):

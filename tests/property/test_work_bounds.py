@@ -22,6 +22,7 @@ import pytest
 from objstore.core import cors_rules
 from objstore.core.bucket_policy import POLICY_BYTES_MAX
 from objstore.core.errors import DomainError
+from objstore.core.policy_conditions import read_conditions
 from objstore.core.wildcards import matches, resolved
 from objstore.http.framing import ChunkedDecoder, FramingLimits, LengthDecoder
 from objstore.http.head import HeadError, HeadLimits, parse_request
@@ -273,6 +274,22 @@ def test_patterns_of_repeated_tokens(rounds):
         print(unit, len(pattern), text[:6], len(text))
         with bounds.memory(), bounds.no_stall():
             assert not any(matches(each, text, fact) or resolved(each, fact) == text for each in policy_of(pattern))
+
+
+@pytest.mark.parametrize(
+    ("operator", "value", "header"),
+    [
+        ("NumericEquals", 1, "9" * LINE),
+        ("DateEquals", 1, "9" * LINE + "x"),
+        ("IpAddress", "::1", ":" * LINE),
+        ("StringEqualsIgnoreCase", 1, "\u0130" * (LINE // 2)),
+    ],
+    ids=["number", "date", "address", "case"],
+)
+def test_a_header_is_parsed_once_for_all_values_of_a_condition(operator, value, header):
+    (condition,) = read_conditions({operator: {"aws:Referer": [value] * (POLICY_BYTES_MAX // len(f"{value!r},"))}})
+    with bounds.no_stall(0.1):
+        assert not condition.holds(lambda key: (header,))
 
 
 def test_variables_do_not_multiply_a_header():
