@@ -63,9 +63,9 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
     encoding = environ.get("HTTP_CONTENT_ENCODING")
     if encoding:
         # How the body travels is no property of the object.
-        kept = [part.strip() for part in encoding.split(",") if part.strip().lower() != "aws-chunked"]
+        kept = ",".join(part for part in encoding.split(",") if part.strip().lower() != "aws-chunked").strip(" \t")
         if kept:
-            found["HTTP_CONTENT_ENCODING"] = ",".join(kept)
+            found["HTTP_CONTENT_ENCODING"] = kept
     return found
 
 
