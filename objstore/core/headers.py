@@ -24,6 +24,8 @@ BODY_CHECKSUM = "x-object-sysmeta-objstore-checksum"
 LATER = "x-objstore-later"
 """Stands in a storage server's answer to a PUT, POST or DELETE where something has a later timestamp than the request,
 and says it: then some or all of it has changed nothing, whatever the status is."""
+NO_ROUTE = "x-backend-no-route"
+"""Marks the proxy's response to a path outside the Swift API. The S3 filter reads it; the gatekeeper removes it."""
 _TRUE = frozenset({"true", "1", "yes", "on", "t", "y"})
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from objstore.core.constraints import check_name
 from objstore.core.errors import BadRequest, InvalidName
-from objstore.core.headers import is_true
+from objstore.core.headers import NO_ROUTE, is_true
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
 from objstore.http.environ import Environ, client_path_of
@@ -24,6 +24,7 @@ METHODS = "GET, PUT, OPTIONS, POST, HEAD, DELETE"
 """The Allow header of everything under an account."""
 SERVER_PATHS = ("/", "*")
 """What OPTIONS names to ask about the server itself (RFC 9110, section 9.3.7)."""
+_NO_ROUTE = {NO_ROUTE: "true"}
 _RESERVED_FLAG = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
 
 
@@ -39,13 +40,13 @@ def route(environ: Environ, limits: Limits) -> ClientPath | Refusal:
     try:
         path = client_path_of(environ)
     except InvalidName as error:
-        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, str(error)))
+        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, str(error), _NO_ROUTE))
     if path is None:
-        return Refusal(page(HTTPStatus.NOT_FOUND, "The resource could not be found."))
+        return Refusal(page(HTTPStatus.NOT_FOUND, "The resource could not be found.", _NO_ROUTE))
     if path.account is None:
-        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, "Bad URL"))
+        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, "Bad URL", _NO_ROUTE))
     if path.version not in limits.valid_api_versions:
-        return Refusal(page(HTTPStatus.BAD_REQUEST, "Invalid API version"))
+        return Refusal(page(HTTPStatus.BAD_REQUEST, "Invalid API version", _NO_ROUTE))
     if "\0" in environ["PATH_INFO"] and not _reserved_is_allowed(environ, path):
         return Refusal(page(HTTPStatus.PRECONDITION_FAILED, "Invalid UTF8 or contains NULL"))
     try:
