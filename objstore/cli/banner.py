@@ -28,7 +28,7 @@ _OLD_REGIONS = frozenset(
         "us-west-2",
     }
 )  # fmt: skip
-"""For these, boto3 and aws sign URLs by version 2, which is off here, unless their configuration says otherwise."""
+"""For these, boto3 and aws sign URLs with the weaker version 2, unless their configuration says otherwise."""
 
 
 def banner(

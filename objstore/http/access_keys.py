@@ -9,10 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
+from urllib.parse import unquote
 
 from objstore.core.bucket_policy import Policy
 from objstore.core.errors import DomainError
 from objstore.http.environ import Environ
+
+_SIGNATURE_PARAMETERS = frozenset({"X-Amz-Signature", "X-Amz-Algorithm", "AWSAccessKeyId"})
 
 
 class UsersAway(DomainError):
@@ -89,4 +92,4 @@ def is_signed(environ: Environ) -> bool:
     if authorization is not None and authorization.startswith(("AWS4-", "AWS ")):
         return True
     query: str = environ.get("QUERY_STRING", "")
-    return query != "" and ("X-Amz-Signature=" in query or "X-Amz-Algorithm=" in query or "AWSAccessKeyId=" in query)
+    return query != "" and any(unquote(item.partition("=")[0]) in _SIGNATURE_PARAMETERS for item in query.split("&"))

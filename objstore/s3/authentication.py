@@ -20,11 +20,13 @@ from objstore.http.access_keys import AccessKey, AccessKeys, UsersAway
 from objstore.http.environ import RAW_TARGET, Environ
 from objstore.s3 import checksums, sessions, signature_v2, signature_v4
 from objstore.s3.errors import S3Error
-from objstore.s3.payload import CHUNKED, EMPTY_SHA256, IS_DIGEST, UNSIGNED, Chunks, ChunkSigner, Payload
+from objstore.s3.payload import CHUNKED, EMPTY_SHA256, IS_DIGEST, SIGNED_CHUNKS, UNSIGNED, Chunks, ChunkSigner, Payload
+from objstore.s3.query import merge_headers, query_of
 from objstore.s3.settings import S3Settings
 
 _ABOUT_THE_BODY = "HTTP_X_AMZ_CONTENT_SHA256"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
+_URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
 
 
 class Signed(NamedTuple):
@@ -43,23 +45,28 @@ class Authentication:
         self._skew_s = settings.allowable_clock_skew
         self._region = settings.location
         self._checks_region = settings.check_region
-        self._takes_v2 = settings.allow_signature_v2
+        self._accepts_v2_urls = settings.allow_signature_v2 is not False
+        self._accepts_v2_headers = settings.allow_signature_v2 is True
 
     def signed(self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None) -> Signed:
-        """Of a request that is signed. Raises S3Error."""
+        """Verify a signed request, and add the x-amz-* parameters of its query to its headers. Raises S3Error."""
         authorization: str = environ.get("HTTP_AUTHORIZATION", "")
+        if not authorization.startswith(("AWS4-", signature_v2.PREFIX)):
+            authorization = ""  # Another scheme, such as Basic, is meant for a gateway.
+        elif query and not _URL_SIGNATURE.isdisjoint(query):
+            raise S3Error("InvalidArgument", "Sign a request in the Authorization header or in the URL, not in both.")
+        merge_headers(environ)
         if authorization.startswith(signature_v4.ALGORITHM):
             return self._version_4(environ, signature_v4.claim_of_header(authorization, environ), now_s)
         if authorization.startswith("AWS4-"):
             raise S3Error("NotImplemented", f"Signatures are taken that are made by {signature_v4.ALGORITHM}.")
         if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
-            token = query.get("X-Amz-Security-Token")
-            return self._version_4(environ, signature_v4.claim_of_query(query), now_s, token=token)
-        if not self._takes_v2:
-            # boto3 and aws sign URLs so for us-east-1 when nobody tells them otherwise.
+            return self._version_4(environ, signature_v4.claim_of_query(query), now_s)
+        if not (self._accepts_v2_headers if authorization else self._accepts_v2_urls):
             raise S3Error(
                 "InvalidRequest",
-                "Please sign with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws); version 2 is off here.",
+                "Please sign with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws); the setting "
+                "allow_signature_v2 of this store refuses version 2 here.",
             )
         return self._version_2(environ, authorization, query, now_s, bucket_of_host)
 
@@ -71,26 +78,25 @@ class Authentication:
     def account_named(self, query: Mapping[str, str]) -> str | None:
         """The account whose key a signed URL names. Nothing is checked: it proves nothing."""
         key_id = query.get("X-Amz-Credential", "").rsplit("/", 4)[0] or query.get("AWSAccessKeyId", "")
-        if "X-Amz-Security-Token" in query:
-            key_id = sessions.base_id_of(query["X-Amz-Security-Token"]) or ""
+        token = query.get("X-Amz-Security-Token", query.get("x-amz-security-token"))
+        if token is not None:
+            key_id = sessions.base_id_of(token) or ""
         key = self._keys.find(key_id) if key_id else None
         return None if key is None else key.account
 
-    def _version_4(
-        self, environ: Environ, claim: signature_v4.Claim, now_s: float, *, token: str | None = None, content: str = ""
-    ) -> Signed:
-        """token: of temporary keys, where a URL has it. content: the SHA-256 of the body, where it has been read."""
+    def _version_4(self, environ: Environ, claim: signature_v4.Claim, now_s: float, *, content: str = "") -> Signed:
+        """content: the SHA-256 of the body, where it has been read."""
         self._check_time(claim, now_s)
         if self._checks_region and claim.region != self._region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
-        key = self._key(claim.key_id, environ.get(_TOKEN, token), now_s)
-        content = content or self._content(environ, is_url=claim.lifetime_s is not None)
+        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = signature_v4.string_to_sign(claim, canonical)
         _compare(signature_v4.signature(key.secret, claim, text), claim.signature, text, canonical)
         signer = None
-        if content in CHUNKED and content != "STREAMING-UNSIGNED-PAYLOAD-TRAILER":
+        if content in SIGNED_CHUNKS:
             chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)
             signer = ChunkSigner(chunk_key, claim.stamp, claim.scope, claim.signature)
         return Signed(key, content, signer, claim.region)
@@ -128,9 +134,18 @@ class Authentication:
                 raise S3Error("AccessDenied", "Request has expired")
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
         path = environ.get(RAW_TARGET, "").partition("?")[0] or quoted(environ["PATH_INFO"])
-        text = signature_v2.string_to_sign(claim, environ, f"/{bucket_of_host}{path}" if bucket_of_host else path)
+        if bucket_of_host:
+            path = f"/{bucket_of_host}{path}"
+        text = signature_v2.string_to_sign(claim, environ, path)
+        is_bucket_path = not bucket_of_host and environ["PATH_INFO"].count("/") == 1 and path != "/"
+        if is_bucket_path and not _matches(signature_v2.signature(key.secret, text), claim.signature):
+            # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
+            text = signature_v2.string_to_sign(claim, environ, f"{path}/")
         _compare(signature_v2.signature(key.secret, text), claim.signature, text)
-        return Signed(key, UNSIGNED)
+        content = _content(environ, is_required=False)
+        if content in SIGNED_CHUNKS:
+            raise S3Error("InvalidRequest", "A body in signed chunks needs signature version 4.")
+        return Signed(key, content)
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
         """token: without one a temporary key is none."""
@@ -160,36 +175,34 @@ class Authentication:
         except UsersAway:
             raise S3Error("ServiceUnavailable", "Who asks could not be found out; please try again.") from None
 
-    @staticmethod
-    def _content(environ: Environ, *, is_url: bool) -> str:
-        """What the request says of its body. Raises S3Error."""
-        said: str | None = environ.get(_ABOUT_THE_BODY)
-        if said is None:
-            if not is_url:
-                raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
-            return UNSIGNED
-        if said == UNSIGNED or said in CHUNKED or IS_DIGEST(said):
-            return said
-        if said.startswith("STREAMING-"):
-            raise S3Error("NotImplemented", f"Bodies are not taken as {said}.")
-        message = "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, a name of streaming, or a valid sha256 value."
-        raise S3Error("InvalidArgument", message)
+
+def _content(environ: Environ, *, is_required: bool) -> str:
+    """The validated x-amz-content-sha256 of a request. Raises S3Error."""
+    said: str | None = environ.get(_ABOUT_THE_BODY)
+    if said is None:
+        if is_required:
+            raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
+        return UNSIGNED
+    if said == UNSIGNED or said in CHUNKED or IS_DIGEST(said):
+        return said
+    if said.startswith("STREAMING-"):
+        raise S3Error("NotImplemented", f"Bodies are not taken as {said}.")
+    message = "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, a name of streaming, or a valid sha256 value."
+    raise S3Error("InvalidArgument", message)
 
 
 def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
     """The body as the operation reads it; None where there is nothing to check about it. Raises S3Error."""
-    content = signed.content if signed is not None else environ.get(_ABOUT_THE_BODY, UNSIGNED)
+    content = signed.content if signed is not None else _content(environ, is_required=False)
     if content == EMPTY_SHA256 and environ.get("CONTENT_LENGTH", "") in ("", "0"):
         if "HTTP_TRANSFER_ENCODING" not in environ and environ["REQUEST_METHOD"] not in ("PUT", "POST"):
             return None
-    checksum, trailing = None if _is_about_an_upload(environ) else checksums.stated(environ), None
+    checksum, trailing = _declared(environ, has_trailer=content.endswith("-TRAILER"))
     source = environ["wsgi.input"]
     if content in CHUNKED:
         length = environ.get("HTTP_X_AMZ_DECODED_CONTENT_LENGTH", "")
         if not (length.isascii() and length.isdigit()):
             raise S3Error("MissingContentLength", "x-amz-decoded-content-length must say how long the object is.")
-        if content.endswith("-TRAILER"):
-            trailing = checksums.announced(environ)
         environ["CONTENT_LENGTH"] = length
         environ.pop("HTTP_TRANSFER_ENCODING", None)
         signer = signed.signer if signed is not None else None
@@ -200,14 +213,28 @@ def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
     return Payload(source, sha256=sha256, checksum=checksum) if sha256 or checksum is not None else None
 
 
-def _is_about_an_upload(environ: Environ) -> bool:
-    """Whether a checksum in the headers is that of the object which this request completes, and not of its own body."""
-    return environ["REQUEST_METHOD"] == "POST" and "uploadId=" in environ.get("QUERY_STRING", "")
+def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksum | None, str | None]:
+    """The checksum of the request's own body: its value in a header, or its algorithm in a trailer. Raises S3Error."""
+    method = environ["REQUEST_METHOD"]
+    if method not in ("PUT", "POST"):
+        return None, None
+    checksums.check_names(environ)
+    query = query_of(environ)
+    if method == "POST" and ("uploadId" in query.values or "uploads" in query.values):
+        # The headers describe the object of the multipart upload, and the operation checks them.
+        return None, checksums.announced(environ) if has_trailer else None
+    if query.parameters:
+        checksums.drop_placeholder(environ, query.values)
+    return checksums.declared(environ, has_trailer=has_trailer)
+
+
+def _matches(expected: str, given: str) -> bool:
+    return hmac.compare_digest(expected.encode(), given.encode("latin-1", "replace"))
 
 
 def _compare(expected: str, given: str, text: str, canonical: str = "") -> None:
     """Raises S3Error with what was signed here, which helps who writes a client, and no secret."""
-    if not hmac.compare_digest(expected.encode(), given.encode("latin-1", "replace")):
+    if not _matches(expected, given):
         fields = {"StringToSign": text} | ({"CanonicalRequest": canonical} if canonical else {})
         raise S3Error("SignatureDoesNotMatch", fields=fields)
 

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from binascii import Error as NotBase64
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
-from objstore.core.headers import BODY_CHECKSUM, environ_key
+from objstore.core.headers import BODY_CHECKSUM, environ_key, header_name
 from objstore.core.row_etag import split
 from objstore.runtime.checksum import Hasher as Hasher
 from objstore.runtime.checksum import hasher as hasher
@@ -29,6 +30,10 @@ NOT_CHOSEN = "; by=store"
 SIZES = {"crc32": 4, "crc32c": 4, "crc64nvme": 8, "sha1": 20, "sha256": 32}
 """Algorithms, and how many bytes they give."""
 _HEADERS = {name: environ_key(HEADER + name) for name in SIZES}
+_KEY_PREFIX = environ_key(HEADER)
+_KNOWN_KEYS = frozenset(environ_key(HEADER + name) for name in (*SIZES, "algorithm", "mode", "type"))
+_ALGORITHM, _SDK_ALGORITHM = "HTTP_X_AMZ_CHECKSUM_ALGORITHM", "HTTP_X_AMZ_SDK_CHECKSUM_ALGORITHM"
+_PLACEHOLDER = {"x-amz-sdk-checksum-algorithm": "CRC32", "x-amz-checksum-crc32": "AAAAAA=="}
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +64,71 @@ class Checksum:
         first, parameters = split(text)
         algorithm, _, value = first.partition("=")
         return cls(algorithm, value, parameters.get("type", FULL_OBJECT)) if algorithm in SIZES and value else None
+
+
+def declared(environ: Mapping[str, Any], *, has_trailer: bool) -> tuple[Checksum | None, str | None]:
+    """The checksum in a request's headers and the algorithm of the one in its trailer; at most one of them is set.
+
+    has_trailer: whether x-amz-content-sha256 selects a framing with trailers.
+    Raises S3Error if the request declares a checksum that could not be verified.
+    """
+    checksum, trailing = stated(environ), announced(environ)
+    if trailing is not None and not has_trailer:
+        raise S3Error("InvalidRequest", "x-amz-trailer needs an x-amz-content-sha256 that ends in -TRAILER.")
+    if trailing is not None and checksum is not None:
+        raise S3Error("InvalidRequest", "Send the checksum in a header or in a trailer, not in both.")
+    sent = checksum.algorithm if checksum is not None else trailing
+    for key in (_SDK_ALGORITHM, _ALGORITHM):
+        named = environ.get(key, "").lower()
+        if named and sent not in (None, named):
+            message = f"{header_name(key)} is {named.upper()}, but the checksum is a {str(sent).upper()}."
+            raise S3Error("BadDigest", message)
+    if sent is None and environ.get(_SDK_ALGORITHM):
+        raise S3Error("InvalidRequest", "x-amz-sdk-checksum-algorithm needs an x-amz-checksum-* header or a trailer.")
+    return checksum, trailing
+
+
+def check_names(environ: Mapping[str, Any]) -> None:
+    """Raises S3Error if a header names an unknown checksum algorithm."""
+    names = [header_name(key).removeprefix(HEADER) for key in filter(_is_unknown_checksum, environ)]
+    names += [environ[key].lower() for key in (_SDK_ALGORITHM, _ALGORITHM) if environ.get(key)]
+    for name in names:
+        if name not in SIZES:
+            message = f"The checksum algorithm {name[:80].upper()!r} is not one of {', '.join(SIZES).upper()}."
+            raise S3Error("InvalidRequest", message)
+
+
+@lru_cache(maxsize=4096)
+def _is_unknown_checksum(key: str) -> bool:
+    return key.startswith(_KEY_PREFIX) and key not in _KNOWN_KEYS
+
+
+def drop_placeholder(environ: MutableMapping[str, Any], query: Mapping[str, str]) -> None:
+    """Remove the checksum that the JavaScript SDK puts into a presigned upload URL by default.
+
+    The SDK has no body when it signs, so it signs the CRC32 of zero bytes. Verifying that value would refuse every
+    upload to such a URL. Any other checksum in a URL is verified.
+    """
+    if _PLACEHOLDER.items() <= query.items():
+        for name, value in _PLACEHOLDER.items():
+            if environ.get(environ_key(name)) == value:
+                del environ[environ_key(name)]
+
+
+def in_trailers(trailers: Mapping[str, str], algorithm: str | None) -> Checksum | None:
+    """The checksum in the trailers of a body. algorithm: the one that x-amz-trailer announced, if any.
+
+    Raises S3Error if that checksum is missing or malformed, or if the trailers have another one.
+    """
+    expected = None if algorithm is None else HEADER + algorithm
+    for name in trailers:
+        if name.startswith(HEADER) and name != expected:
+            raise S3Error("InvalidRequest", f"The trailer {name[:80]!r} was not announced in x-amz-trailer.")
+    if algorithm is None:
+        return None
+    value = trailers.get(HEADER + algorithm, "")
+    check_value(algorithm, value)
+    return Checksum(algorithm, value)
 
 
 def stated(environ: Mapping[str, Any]) -> Checksum | None:

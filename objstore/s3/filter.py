@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
+from typing import Any
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
-from objstore.core.headers import title
+from objstore.core.headers import NO_ROUTE, lowered, title
 from objstore.http import capabilities
 from objstore.http import environ as keys
 from objstore.http.access_keys import AccessKeys, SeveralAccessKeys, is_signed
 from objstore.http.environ import BucketNames, Environ, StartResponse, WSGIApp
-from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import status_line
 from objstore.runtime.clock import Clock, SystemClock
@@ -27,6 +27,7 @@ from objstore.s3.call import Call
 from objstore.s3.cors import preflight, with_cors_headers
 from objstore.s3.errors import S3Error
 from objstore.s3.failures import failed
+from objstore.s3.query import query_of
 from objstore.s3.routes import check_headers, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.storage_tags import StorageTags
@@ -35,6 +36,7 @@ from objstore.s3.target import bucket_of_host, is_bucket_name, is_taken, target_
 _STORAGE_API = "/v1/"
 _OF_THE_STORAGE_API = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
 """Headers that only its clients send."""
+_NO_ROUTE = title(NO_ROUTE)
 
 
 class S3:
@@ -53,8 +55,41 @@ class S3:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         environ[keys.REGION] = self._settings.location
         bucket = bucket_of_host(environ.get("HTTP_HOST", ""), self._domains)
-        if not (is_signed(environ) or self._is_unsigned(environ, bucket)):
+        if is_signed(environ):
+            return self._serve(environ, start_response, bucket)
+        name = _anonymous_bucket(environ, bucket)
+        if name is None:
             return self._others(environ, start_response)
+        names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
+        if bucket is not None or (names is not None and names.owner(environ, name) is not None):
+            return self._serve(environ, start_response, bucket)
+        return self._serve_if_unrouted(environ, start_response)
+
+    def _serve_if_unrouted(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        """Handle an anonymous request whose path could name a bucket, when no such bucket exists.
+
+        Another filter may own the path, or rewrite it by its host name, so the pipeline gets the request first. If it
+        reaches the proxy and matches no route there, the client gets S3's error instead of the Swift API's.
+        """
+        original = environ.copy()
+        is_unrouted = has_returned = False
+
+        def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
+            nonlocal is_unrouted
+            is_unrouted = not has_returned and any(name == _NO_ROUTE for name, _ in headers)
+            return None if is_unrouted else start_response(status, headers, *exc_info)
+
+        body = self._others(environ, start)
+        has_returned = True
+        if not is_unrouted:
+            return body
+        if hasattr(body, "close"):
+            body.close()
+        environ.clear()
+        environ.update(original)
+        return self._serve(environ, start_response, None)
+
+    def _serve(self, environ: Environ, start_response: StartResponse, bucket: str | None) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
         response = self._answer(environ, bucket)
         transaction = environ.get(keys.TRANSACTION_ID, "")
@@ -68,22 +103,6 @@ class S3:
         start_response(status_line(response.status), headers)
         return body
 
-    def _is_unsigned(self, environ: Environ, bucket: str | None) -> bool:
-        """Whether a request without a signature is S3's all the same."""
-        path: str = environ["PATH_INFO"]
-        if bucket is None and path.startswith(_STORAGE_API):
-            return False
-        if any(key in environ for key in _OF_THE_STORAGE_API):
-            return False
-        if bucket is not None:
-            return is_bucket_name(bucket)
-        first = path[1:].partition("/")[0]
-        if is_taken(first) or not is_bucket_name(first):
-            return False
-        # Other filters may have paths of their own: what is no bucket is left to them.
-        names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
-        return names is not None and names.owner(environ, first) is not None
-
     def _answer(self, environ: Environ, bucket: str | None) -> Response:
         try:
             return self._carried_out(environ, bucket)
@@ -95,7 +114,7 @@ class S3:
         if sts.is_asked(environ):
             return sts.answer(environ, self._authentication, self._clock.now().seconds)
         target = target_of(environ["PATH_INFO"], bucket)
-        query = Request(environ).query
+        query = query_of(environ).values
         signed = None
         if environ["REQUEST_METHOD"] == "OPTIONS":
             # A page may have a signed URL, but that signature is for what comes after this.
@@ -114,10 +133,24 @@ class S3:
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
 
 
+def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | None:
+    """The bucket that an unsigned request would name, whether or not it exists. None if it is no request of S3."""
+    path: str = environ["PATH_INFO"]
+    if bucket_of_host is None and path.startswith(_STORAGE_API):
+        return None
+    if any(key in environ for key in _OF_THE_STORAGE_API):
+        return None
+    if bucket_of_host is not None:
+        return bucket_of_host if is_bucket_name(bucket_of_host) else None
+    first = path[1:].partition("/")[0]
+    return first if is_bucket_name(first) and not is_taken(first) else None
+
+
 @lru_cache(maxsize=4096)
 def _shown_name(name: str) -> str:
-    """Programs read the names of metadata as they come, and S3's are in lower case."""
-    return name if name.startswith("x-amz-") else title(name)
+    """The name of a response header as AWS spells it. Some clients compare names case-sensitively."""
+    name = lowered(name)
+    return name if name.startswith("x-amz-") else "ETag" if name == "etag" else title(name)
 
 
 @reads(S3Settings)

@@ -26,10 +26,8 @@ from objstore.s3.checksums import Checksum
 from objstore.s3.errors import S3Error
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
-_SIGNED_CHUNKS = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
-_SIGNED_CHUNKS_TRAILER = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
-_UNSIGNED_CHUNKS_TRAILER = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
-CHUNKED = frozenset({_SIGNED_CHUNKS, _SIGNED_CHUNKS_TRAILER, _UNSIGNED_CHUNKS_TRAILER})
+SIGNED_CHUNKS = frozenset({"STREAMING-AWS4-HMAC-SHA256-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"})
+CHUNKED = SIGNED_CHUNKS | {"STREAMING-UNSIGNED-PAYLOAD-TRAILER"}
 IS_DIGEST = re.compile(r"[0-9a-f]{64}").fullmatch
 _CHUNK = re.compile(rb"([0-9A-Fa-f]{1,16})(?:;chunk-signature=([0-9a-f]{64}))?\r?\n")
 _LINE_BYTES_MAX = 1024
@@ -197,11 +195,7 @@ class Payload:
             raise S3Error("IncompleteBody", f"{self._count} bytes came of {self._size}.")
         if self._body_hash is not None and self._body_hash.hexdigest() != self._sha256:
             raise S3Error("XAmzContentSHA256Mismatch")
-        stated = self._stated
-        if self._trailing is not None:
-            value = trailers.get(checksums.HEADER + self._trailing, "")
-            checksums.check_value(self._trailing, value)
-            stated = Checksum(self._trailing, value)
+        stated = checksums.in_trailers(trailers, self._trailing) or self._stated
         if stated is None or self._hasher is None:
             return
         found = checksums.text(self._hasher.digest())
@@ -309,6 +303,8 @@ class Chunks:
                 if self._signer is not None:
                     self._signer.check_trailer(hashlib.sha256(signed).hexdigest(), value)
                     self._signer = None
+            elif name in found:
+                raise S3Error("InvalidRequest", f"The trailer {name[:80]!r} is given twice.")
             else:
                 found[name] = value
                 signed += f"{name}:{value}\n".encode("latin-1")

@@ -15,22 +15,11 @@ from objstore.s3.access import acls, policies, public_access
 from objstore.s3.call import Call
 from objstore.s3.errors import S3Error, unserved
 from objstore.s3.multipart import completion, parts, uploads
+from objstore.s3.target import SUBRESOURCES as SUBRESOURCES
 from objstore.s3.target import Target
 
 Operation = Callable[[Call], Response]
 
-SUBRESOURCES = frozenset(
-    {
-        "abac", "accelerate", "acl", "analytics", "annotation", "annotations", "append", "attributes", "cors",
-        "default-storage-class", "delete", "encryption", "intelligent-tiering", "inventory", "legal-hold", "lifecycle",
-        "location", "logging", "metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable",
-        "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock", "ownershipControls", "part",
-        "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication", "requestPayment", "restore",
-        "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions",
-        "website",
-    }
-)  # fmt: skip
-"""Parameters that name another thing than the object or bucket itself; tests compare them with AWS's own model."""
 TABLES: tuple[Mapping[tuple[str, str, str], Operation], ...] = (
     buckets.OPERATIONS,
     deletions.OPERATIONS,

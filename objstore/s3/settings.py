@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Literal
 
-from objstore.config.settings import Settings, boolean, names, number, setting, text
+from objstore.config.settings import Kind, Settings, boolean, names, number, setting, text
+
+
+def _urls_or_boolean(value: str) -> bool | Literal["urls"]:
+    return "urls" if value.lower() == "urls" else bool(boolean.parse(value))
 
 
 @dataclass(frozen=True)
@@ -15,8 +20,11 @@ class S3Settings(Settings):
     )
     location: str = setting("us-east-1", text, "The region that buckets are in.")
     check_region: bool = setting("no", boolean, "Refuse signatures of another region than `location`.")
-    allow_signature_v2: bool = setting(
-        "no", boolean, "Accept signatures of version 2, which protect little of a request: for old programs only."
+    allow_signature_v2: bool | Literal["urls"] = setting(
+        "urls",
+        Kind(_urls_or_boolean, "urls, yes or no"),
+        "Where to accept signature version 2, which covers less of a request than version 4. urls: only in presigned "
+        "URLs, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization header. no: nowhere.",
     )
     allowable_clock_skew: int = setting(
         "900", number(1), "Seconds by which the clocks of clients may differ from this server's."

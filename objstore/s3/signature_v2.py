@@ -1,33 +1,30 @@
-"""AWS Signature Version 2, for old programs: off until an operator asks for it. Pure.
+"""AWS Signature Version 2: the string to sign, and its signature. Pure.
 
-Source: docs.aws.amazon.com/AmazonS3/latest/userguide/RESTAuthentication.html. It signs a few headers and the names of
-subresources, nothing else: whoever can change a request on its way can change the rest.
+boto3 and the aws command still presign URLs this way in us-east-1. The signature covers the method, the path, a few
+headers and the subresources. It does not cover the parameters of a listing, so the holder of a URL can change those.
+Source: docs.aws.amazon.com/AmazonS3/latest/userguide/RESTAuthentication.html.
 """
 
 from __future__ import annotations
 
 import hmac
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import unquote
 
-from objstore.core.headers import header_name
 from objstore.core.names import wsgi_of
 from objstore.s3.errors import S3Error
+from objstore.s3.query import Query, query_of, signed_name
+from objstore.s3.target import SUBRESOURCES
 
 PREFIX = "AWS "
-_SUBRESOURCES = frozenset(
-    {
-        "accelerate", "acl", "analytics", "cors", "delete", "encryption", "inventory", "legal-hold", "lifecycle",
-        "location", "logging", "metrics", "notification", "object-lock", "partNumber", "policy", "policyStatus",
-        "publicAccessBlock", "replication", "requestPayment", "response-cache-control", "response-content-disposition",
-        "response-content-encoding", "response-content-language", "response-content-type", "response-expires",
-        "restore", "retention", "select", "select-type", "tagging", "torrent", "uploadId", "uploads", "versionId",
-        "versioning", "versions", "website",
-    }
-)  # fmt: skip
+_SIGNED_PARAMETERS = SUBRESOURCES | {
+    "partNumber", "response-cache-control", "response-content-disposition", "response-content-encoding",
+    "response-content-language", "response-content-type", "response-expires", "select-type", "versionId",
+}  # fmt: skip
+"""Includes every parameter that selects an operation, also those newer than version 2. Otherwise the holder of a URL
+could append `&ownershipControls` and run another operation with the signer's rights."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,9 +53,9 @@ def claim_of_query(parameters: Mapping[str, str]) -> Claim:
     return Claim(wsgi_of(parameters["AWSAccessKeyId"]), wsgi_of(parameters["Signature"]), parameters["Expires"])
 
 
-def string_to_sign(claim: Claim, environ: Mapping[str, Any], raw_path: str) -> str:
-    """raw_path: as the client sent it, path style."""
-    amz = {header_name(key): value for key, value in environ.items() if key.startswith("HTTP_X_AMZ_")}
+def string_to_sign(claim: Claim, environ: MutableMapping[str, Any], raw_path: str) -> str:
+    """raw_path: as the client sent it, path style. Raises S3Error for an ambiguous query."""
+    amz = {signed_name(key): value for key, value in environ.items() if key.startswith("HTTP_X_AMZ_")}
     date = claim.expires or ("" if "x-amz-date" in amz else environ.get("HTTP_DATE", ""))
     return "\n".join(
         (
@@ -66,8 +63,8 @@ def string_to_sign(claim: Claim, environ: Mapping[str, Any], raw_path: str) -> s
             environ.get("HTTP_CONTENT_MD5", ""),
             environ.get("CONTENT_TYPE", ""),
             date,
-            *(f"{name}:{' '.join(value.split())}" for name, value in sorted(amz.items())),
-            raw_path + _resource_query(environ.get("QUERY_STRING", "")),
+            *(f"{name}:{value}" for name, value in sorted(amz.items())),
+            raw_path + _resource_query(query_of(environ)),
         )
     )
 
@@ -76,10 +73,13 @@ def signature(secret: str, text: str) -> str:
     return b64encode(hmac.digest(secret.encode(), text.encode("latin-1"), "sha1")).decode()
 
 
-def _resource_query(query: str) -> str:
+def _resource_query(query: Query) -> str:
     found = []
-    for item in query.split("&"):
-        name, equals, value = item.partition("=")
-        if name in _SUBRESOURCES:
-            found.append(f"{name}={unquote(value)}" if equals else name)
-    return f"?{'&'.join(sorted(found))}" if found else ""
+    for name, value, has_value in sorted(query.parameters):
+        if name not in _SIGNED_PARAMETERS:
+            continue
+        # Values are signed decoded: `partNumber=1%26uploadId=7`, a PutObject, would match the signature of a part.
+        if any(item.partition("=")[0] in _SIGNED_PARAMETERS for item in value.split("&")[1:]):
+            raise S3Error("InvalidArgument", f"The value of {name} contains another parameter; sign with version 4.")
+        found.append(f"{name}={value}" if has_value else name)
+    return f"?{'&'.join(found)}" if found else ""

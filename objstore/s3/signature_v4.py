@@ -9,15 +9,16 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
 from typing import Any, NamedTuple
-from urllib.parse import quote, unquote_to_bytes
+from urllib.parse import quote
 
-from objstore.core.headers import UNDERSCORE, environ_key, header_name
+from objstore.core.headers import UNDERSCORE, environ_key
 from objstore.core.names import wsgi_of
 from objstore.s3.errors import S3Error
+from objstore.s3.query import Query, merged_keys, query_of, signed_name
 
 ALGORITHM = "AWS4-HMAC-SHA256"
 _PREFIX = "HTTP_X_AMZ_"
@@ -121,23 +122,23 @@ def _stamp_of_date(text: str) -> str:
         return ""
 
 
-def canonical_request(claim: Claim, environ: Mapping[str, Any], payload_hash: str) -> str:
+def canonical_request(claim: Claim, environ: MutableMapping[str, Any], payload_hash: str) -> str:
     """Raises S3Error when a header is not signed that has to be, or one is signed that did not come."""
     signed = _keys_of(claim.signed_headers)
     if "HTTP_HOST" not in signed:
         raise S3Error("AccessDenied", "Host must be among the signed headers.")
+    query = query_of(environ)
     for key in filter(_must_be_signed, environ):
-        # What nobody signed, somebody on the way could have put there (CVE-2026-71191).
-        if key not in signed:
-            raise S3Error("AccessDenied", f"{header_name(key)} came and is not among the signed headers.")
+        # An intermediary could have added an unsigned header (CVE-2026-71191). The query is signed as a whole.
+        if key not in signed and key not in merged_keys(environ):
+            raise S3Error("AccessDenied", f"{signed_name(key)} came and is not among the signed headers.")
     lines = [f"{name}:{_trimmed(environ.get(key, ''))}\n" for key, name in signed.items()]
     path: str = environ["PATH_INFO"]
-    query = environ.get("QUERY_STRING", "")
     return "\n".join(
         (
             environ["REQUEST_METHOD"],
             encoded(path.encode("latin-1"), "/"),
-            canonical_query(query) if query else "",
+            _canonical(query) if query.parameters else "",
             "".join(lines),
             ";".join(claim.signed_headers),
             payload_hash,
@@ -165,18 +166,16 @@ def signing_key(secret: str, date: str, region: str, service: str = "s3") -> byt
 
 def canonical_query(query: str) -> str:
     """Parameters sorted and encoded by AWS's rule, without the signature itself."""
-    pairs = []
-    for item in query.split("&"):
-        if item:
-            name, _, value = item.partition("=")
-            if name != "X-Amz-Signature":
-                pairs.append((encoded(_decoded(name)), encoded(_decoded(value))))
-    pairs.sort()
+    return _canonical(Query.parse(query))
+
+
+def _canonical(query: Query) -> str:
+    pairs = sorted(
+        (encoded(name.encode("latin-1")), encoded(value.encode("latin-1")))
+        for name, value, _ in query.parameters
+        if name != "X-Amz-Signature"
+    )
     return "&".join([f"{name}={value}" for name, value in pairs])
-
-
-def _decoded(text: str) -> bytes:
-    return unquote_to_bytes(text.encode("latin-1"))
 
 
 _needs_no_code = re.compile(rb"[A-Za-z0-9._~/-]*").fullmatch
@@ -201,5 +200,5 @@ def _must_be_signed(key: str) -> bool:
 
 
 def _trimmed(value: str) -> str:
-    value = value.strip()
+    value = value.strip(" \t")  # A plain strip() would also remove 0x85 and 0xA0, which end UTF-8 characters.
     return _ONE_BLANK.sub(" ", value) if "  " in value or "\t" in value else value

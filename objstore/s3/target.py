@@ -19,6 +19,18 @@ TAKEN = frozenset(
     {"auth", "console", "crossdomain.xml", "endpoints", "healthcheck", "info", "metrics", "recon", "robots.txt"}
 )
 """Names that begin other paths on this port. v1, v1.0 and their like are refused as well."""
+SUBRESOURCES = frozenset(
+    {
+        "abac", "accelerate", "acl", "analytics", "annotation", "annotations", "append", "attributes", "cors",
+        "default-storage-class", "delete", "encryption", "intelligent-tiering", "inventory", "legal-hold", "lifecycle",
+        "location", "logging", "metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable",
+        "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock", "ownershipControls", "part",
+        "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication", "requestPayment", "restore",
+        "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions",
+        "website",
+    }
+)  # fmt: skip
+"""Parameters that name another thing than the object or bucket itself; tests compare them with AWS's own model."""
 _VERSION = re.compile(r"v[0-9]+(\.[0-9]+)?")
 _LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?")
 _ADDRESS = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+")

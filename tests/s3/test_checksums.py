@@ -109,11 +109,59 @@ def test_one_that_was_announced_has_to_come(main, key):
     assert answer.status == 400 and main.get(key).status == 404
 
 
-def trailing(client, target, framed, name):
+CRC32 = {"x-amz-checksum-crc32": value("crc32")}
+UNVERIFIABLE = {
+    "an algorithm without a value": ({"x-amz-sdk-checksum-algorithm": "CRC32"}, "InvalidRequest"),
+    "a trailer on a plain body": ({"x-amz-trailer": "x-amz-checksum-crc32"}, "InvalidRequest"),
+    "an unknown header": ({"x-amz-checksum-adler32": "AAAAAA=="}, "InvalidRequest"),
+    "an unknown algorithm": ({"x-amz-sdk-checksum-algorithm": "ADLER32"} | CRC32, "InvalidRequest"),
+    "an unknown algorithm of the object": ({"x-amz-checksum-algorithm": "ADLER32"}, "InvalidRequest"),
+    # PutObject in AWS's API reference names BadDigest for this case.
+    "another algorithm": ({"x-amz-sdk-checksum-algorithm": "SHA256"} | CRC32, "BadDigest"),
+    "another algorithm of the object": ({"x-amz-checksum-algorithm": "SHA256"} | CRC32, "BadDigest"),
+}
+
+
+@pytest.mark.parametrize(("headers", "code"), UNVERIFIABLE.values(), ids=UNVERIFIABLE)
+def test_a_checksum_that_cannot_be_verified_is_refused_by_every_operation(main, key, headers, code):
+    upload = main.ask("POST", f"{key}?uploads").xml.findtext("UploadId")
+    for target in (key, f"{key}?partNumber=1&uploadId={upload}", f"{key}?tagging"):
+        answer = main.put(target, BODY, headers)
+        assert (answer.status, answer.code) == (400, code)
+    assert main.get(key).status == 404 and main.get(f"{key}?uploadId={upload}").texts("Part") == []
+    main.delete(f"{key}?uploadId={upload}")
+
+
+@each
+def test_the_declared_algorithm_may_be_that_of_the_value(main, key, algorithm):
+    headers = {"x-amz-sdk-checksum-algorithm": algorithm.upper(), f"x-amz-checksum-{algorithm}": value(algorithm)}
+    assert main.put(key, BODY, headers).status == 200
+
+
+WRONG_SHA1 = {"x-amz-checksum-sha1": value("sha1", b"other")}
+BAD_TRAILERS = {
+    "in both places": ("x-amz-checksum-crc32", CRC32, CRC32),
+    "a wrong header beside it": ("x-amz-checksum-crc32", CRC32, {"x-amz-checksum-crc32": "AAAAAA=="}),
+    "another one than announced": ("x-amz-checksum-crc32", {"x-amz-checksum-sha1": value("sha1")}, {}),
+    "a second one": ("x-amz-checksum-crc32", CRC32 | WRONG_SHA1, {}),
+    "the same one twice": ("x-amz-checksum-crc32", {"X-Amz-Checksum-Crc32": "AAAAAA=="} | CRC32, {}),
+    "not announced": ("", WRONG_SHA1, {}),
+    "not announced, beside a header": ("", WRONG_SHA1, CRC32),
+    "another algorithm declared": ("x-amz-checksum-crc32", CRC32, {"x-amz-sdk-checksum-algorithm": "SHA1"}),
+}
+
+
+@pytest.mark.parametrize(("announced", "trailers", "headers"), BAD_TRAILERS.values(), ids=BAD_TRAILERS)
+def test_a_trailer_that_contradicts_the_headers_stores_nothing(main, key, announced, trailers, headers):
+    assert trailing(main, key, unsigned_chunks([BODY], trailers), announced, headers).status == 400
+    assert main.get(key).status == 404
+
+
+def trailing(client, target, framed, name, more=()):
     headers = {
         "content-encoding": "aws-chunked", "x-amz-decoded-content-length": str(len(BODY)), "x-amz-trailer": name,
     }  # fmt: skip
-    return client.ask("PUT", target, framed, headers, content="STREAMING-UNSIGNED-PAYLOAD-TRAILER")
+    return client.ask("PUT", target, framed, headers | dict(more), content="STREAMING-UNSIGNED-PAYLOAD-TRAILER")
 
 
 @each

@@ -1,8 +1,11 @@
 """objstore/s3/filter.py: which requests of the port are S3's, and how they reach the Storage API."""
 
+import time
+
 import pytest
 
 from objstore.http.response import Response
+from tests.s3.signing import Signer
 from tests.support.pipeline import RecordingApp, make_environ
 from tests.unit.s3.world import OK, SECRET, World
 
@@ -31,6 +34,38 @@ def test_without_a_signature_the_path_decides(target, more, is_ours):
     world.ask("GET", target, headers=more, is_signed=False)
     path = world.inner.last["PATH_INFO"] if world.inner.seen else ""
     assert path == (f"/v1/AUTH_admin{target}" if is_ours else target)
+
+
+@pytest.mark.parametrize("status", [200, 400, 404, 412])
+def test_another_filter_keeps_a_path_that_could_name_a_bucket(status):
+    reply = World(Response(status, {}, b"its own")).ask("GET", "/status-page/today", is_signed=False)
+    assert (reply.status, reply.body) == (status, b"its own")
+
+
+@pytest.mark.parametrize("query", ["prefix=AWSAccessKeyId=", "x=X-Amz-Signature=", "myX-Amz-Algorithm=1"])
+def test_a_parameter_that_only_resembles_a_signature_is_not_one(query):
+    world = World(OK)
+    assert world.ask("GET", f"/v1/AUTH_admin/photos?{query}", is_signed=False).status == 200
+    assert world.inner.last["QUERY_STRING"] == query
+
+
+@pytest.mark.parametrize(
+    ("settings", "of_url", "of_header"),
+    [
+        ({}, 200, 400),
+        ({"allow_signature_v2": "urls"}, 200, 400),
+        ({"allow_signature_v2": "yes"}, 200, 200),
+        ({"allow_signature_v2": "no"}, 400, 400),
+        ({"allow_signature_v2": "false"}, 400, 400),
+    ],
+    ids=str,
+)
+def test_a_setting_selects_where_version_2_is_accepted(settings, of_url, of_header):
+    world, signer = World(OK, **settings), Signer("admin:admin", SECRET)
+    url = signer.url_v2("GET", "/photos/a", {}, 60, time.time())
+    headers = signer.header_v2("GET", "/photos/a", {}, time.time())
+    assert world.ask("GET", url, is_signed=False).status == of_url
+    assert world.ask("GET", "/photos/a", headers=headers, is_signed=False).status == of_header
 
 
 def test_a_signed_request_is_one_of_the_storage_api():

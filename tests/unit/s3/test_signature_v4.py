@@ -92,7 +92,7 @@ def test_the_signer_of_the_tests_signs_as_in_awss_examples():
         ("-._~0189AZaz=-._~0189AZaz", "-._~0189AZaz=-._~0189AZaz"),
         ("uploads", "uploads="),
         ("a=b=c", "a=b%3Dc"),
-        ("a=b%20c&a=b+c", "a=b%20c&a=b%2Bc"),
+        ("a=b+c&b=b%20c&c=b%2Bc", "a=b%20c&b=b%20c&c=b%2Bc"),
         ("prefix=%2f%7e", "prefix=%2F~"),
         ("&&a", "a="),
     ],
