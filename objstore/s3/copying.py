@@ -104,7 +104,7 @@ def _finished(call: Call, source: CopySource, *, replaces: bool) -> Response:
         found = source.head(call)
         if int(found.get("content-length", "0")) > COPY_BYTES_MAX:
             raise S3Error("InvalidRequest", "Larger than 5 GiB: copy it in parts (UploadPartCopy).")
-        checksum = Checksum.load(found.get(checksums.STORED, ""))
+        checksum = _checksum_of_copy(call, source, found)
         answer = _copied(call, source, found, checksum, condition, replaces=replaces)
         if answer.status != HTTPStatus.PRECONDITION_FAILED or condition is not None:
             break
@@ -113,6 +113,33 @@ def _finished(call: Call, source: CopySource, *, replaces: bool) -> Response:
         raise call.failure(answer)
     answer.discard()
     return _answer(call, source, found, answer, checksum)
+
+
+def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) -> Checksum | None:
+    """The source's checksum, unless x-amz-checksum-algorithm asks for another one. That one is computed by reading the
+    source once more. found: the headers of the source. Raises S3Error."""
+    stored = Checksum.load(found.get(checksums.STORED, ""))
+    algorithm = call.environ.get("HTTP_X_AMZ_CHECKSUM_ALGORITHM", "").lower()
+    if not algorithm or (stored is not None and (stored.algorithm, stored.type) == (algorithm, checksums.FULL_OBJECT)):
+        return stored
+    headers = {"x-newest": "true", "if-match": found["etag"]}
+    read = call.ask(
+        "GET", account=source.account, bucket=source.bucket, key=source.key, query=source.query, headers=headers
+    )
+    hasher, size = checksums.hasher(algorithm), 0
+    try:
+        if read.status == HTTPStatus.PRECONDITION_FAILED:
+            raise S3Error("OperationAborted", "The source was replaced during the copy; please try again.")
+        if not read.is_success:
+            raise call.failure(read)
+        for piece in read.body:
+            hasher.update(piece)
+            size += len(piece)
+    finally:
+        read.close()
+    if size != int(found.get("content-length", "0")):
+        raise S3Error("ServiceUnavailable", "The source could not be read to its end; please try again.")
+    return Checksum(algorithm, checksums.text(hasher.digest()))
 
 
 def _copied(

@@ -157,6 +157,28 @@ def test_a_trailer_that_contradicts_the_headers_stores_nothing(main, key, announ
     assert main.get(key).status == 404
 
 
+@each
+def test_a_copy_gets_the_checksum_that_it_asks_for(main, key, algorithm):
+    main.put(f"{key}-source", BODY, CRC32)
+    answer = main.put(
+        key, headers={"x-amz-copy-source": f"{key}-source", "x-amz-checksum-algorithm": algorithm.upper()}
+    )
+    assert answer.xml.findtext(f"Checksum{algorithm.upper()}") == value(algorithm)
+    assert main.head(key, {"x-amz-checksum-mode": "ENABLED"}).headers[f"x-amz-checksum-{algorithm}"] == value(algorithm)
+
+
+def test_an_upload_is_not_completed_with_a_checksum_of_another_algorithm(main, key):
+    kind = {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": "FULL_OBJECT"}
+    upload = f"{key}?uploadId={main.ask('POST', f'{key}?uploads', headers=kind).xml.findtext('UploadId')}"
+    etag = main.put(f"{upload}&partNumber=1", BODY, CRC32).headers["etag"]
+    part = f"<Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part>"
+    document = f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>".encode()
+    assert main.ask("POST", upload, document, WRONG_SHA1).code == "InvalidRequest"
+    assert main.ask("POST", upload, document, CRC32).xml.findtext("ChecksumCRC32") == value("crc32")
+    copied = main.put(f"{key}-copy", headers={"x-amz-copy-source": key, "x-amz-checksum-algorithm": "SHA1"})
+    assert copied.xml.findtext("ChecksumSHA1") == value("sha1")
+
+
 def trailing(client, target, framed, name, more=()):
     headers = {
         "content-encoding": "aws-chunked", "x-amz-decoded-content-length": str(len(BODY)), "x-amz-trailer": name,

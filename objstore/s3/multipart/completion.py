@@ -151,8 +151,13 @@ def _check_checksum(call: Call, kind: ChecksumKind | None, found: Checksum | Non
         raise S3Error("InvalidRequest", f"The upload was begun for a checksum that is {kind.type}.")
     for algorithm in checksums.SIZES:
         said: str | None = call.header(checksums.HEADER + algorithm)
-        if said is None or found is None or found.algorithm != algorithm:
+        if said is None:
             continue
+        if found is None or found.algorithm != algorithm:
+            why = (
+                f"The upload was not created with the checksum algorithm {algorithm.upper()}, which this request names."
+            )
+            raise S3Error("InvalidRequest", why)
         if said not in (found.value, found.value.partition("-")[0]):
             raise S3Error("BadDigest", f"The {algorithm.upper()} of the object is {found.value}, not {said[:80]}.")
 
