@@ -1,18 +1,30 @@
-"""Installs the clients that the tests use: those of Python each into a venv of its own, the others by apt."""
+"""Installs the clients that the tests use, at pinned versions, into a cache directory.
+
+Python clients get a venv each. npm, Maven and conda-forge provide one client each, and apt provides the rest.
+"""
 
 from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.packages import ToolsMissing, apt_install, programs, run
 
-__all__ = ["Tools", "ToolsMissing", "browser", "duplicity", "install", "prometheus", "python_with"]
+__all__ = [
+    "Tools", "ToolsMissing", "browser", "duplicity", "hadoop", "install", "javascript_sdk", "prometheus", "python_with",
+    "s5cmd",
+]  # fmt: skip
 
-REQUIREMENTS = Path(__file__).parents[2] / "requirements"
+HERE = Path(__file__).parent
+REQUIREMENTS = HERE.parents[1] / "requirements"
+S5CMD = "s5cmd=2.3.0"
+NODE_MAJOR_MIN = 20
+_MAVEN_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,14 +49,71 @@ def install() -> Tools:
 def python_with(client: str) -> Path:
     """A Python with what requirements/<client>.txt names; installed again when that changes. Raises ToolsMissing."""
     requirements = REQUIREMENTS / f"{client}.txt"
-    folder = cache_directory() / client
-    python, installed = folder / "bin" / "python", folder / "installed.txt"
-    if not installed.exists() or installed.read_bytes() != requirements.read_bytes():
+
+    def pip_install(folder: Path) -> None:
+        run([sys.executable, "-m", "venv", str(folder)])
+        python = str(folder / "bin" / "python")
+        run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", str(requirements)])
+
+    return _installed(client, requirements.read_bytes(), pip_install) / "bin" / "python"
+
+
+def javascript_sdk() -> tuple[Path, Path]:
+    """Node.js, and a node_modules with the packages of javascript/package-lock.json. Raises ToolsMissing."""
+    found = programs({"node": "nodejs", "npm": "npm"})
+    version = subprocess.run([found["node"], "--version"], capture_output=True, text=True, check=True).stdout.strip()
+    if int(version.removeprefix("v").partition(".")[0]) < NODE_MAJOR_MIN:
+        raise ToolsMissing(f"the AWS SDK for JavaScript needs Node.js {NODE_MAJOR_MIN} or later, not {version}")
+    lock = HERE / "javascript" / "package-lock.json"
+
+    def npm_install(folder: Path) -> None:
+        folder.mkdir()
+        for file in (lock, lock.with_name("package.json")):
+            shutil.copy(file, folder)
+        options = ["--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]
+        run([str(found["npm"]), "ci", "--prefix", str(folder), *options])
+
+    return found["node"], _installed("javascript", lock.read_bytes(), npm_install) / "node_modules"
+
+
+def s5cmd() -> Path:
+    """conda-forge's build, since Debian 12 has none; without micromamba, the one in PATH. Raises ToolsMissing."""
+    micromamba = shutil.which("micromamba")
+    if micromamba is None:
+        if (found := shutil.which("s5cmd")) is None:
+            raise ToolsMissing("neither s5cmd nor micromamba, which would install it, is in PATH")
+        return Path(found)
+
+    def conda_install(folder: Path) -> None:
+        run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", S5CMD])
+
+    return _installed("s5cmd", S5CMD.encode(), conda_install) / "bin" / "s5cmd"
+
+
+def hadoop() -> tuple[Path, str]:
+    """Java, and the class path of the jars that hadoop/pom.xml names (about 350 MB). Raises ToolsMissing."""
+    found = programs({"java": "default-jre-headless", "mvn": "maven"})
+    pom = HERE / "hadoop" / "pom.xml"
+
+    def maven_install(folder: Path) -> None:
+        folder.mkdir()
+        options = [f"-Dmaven.repo.local={folder / 'repository'}", f"-Dmdep.outputFile={folder / 'classpath.txt'}"]
+        copy = shutil.copy(pom, folder)
+        run([str(found["mvn"]), "-B", "-q", "--strict-checksums", "-f", str(copy), *options, _MAVEN_CLASSPATH])
+
+    return found["java"], (_installed("hadoop", pom.read_bytes(), maven_install) / "classpath.txt").read_text()
+
+
+def _installed(name: str, pins: bytes, install_into: Callable[[Path], None]) -> Path:
+    """The folder of a client in the cache. install_into creates it anew unless it was installed from the same pins."""
+    folder = cache_directory() / name
+    record = folder / "installed.txt"
+    if not record.exists() or record.read_bytes() != pins:
+        shutil.rmtree(folder, ignore_errors=True)
         folder.parent.mkdir(parents=True, exist_ok=True)
-        run([sys.executable, "-m", "venv", "--clear", str(folder)])
-        run([str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", str(requirements)])
-        shutil.copy(requirements, installed)
-    return python
+        install_into(folder)
+        record.write_bytes(pins)
+    return folder
 
 
 def duplicity() -> Path:
