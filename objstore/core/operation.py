@@ -23,6 +23,7 @@ class GrantedBy(Enum):
 
     ANY_RULE = "the caller's rights in the account, a policy or an ACL"
     MAIN_GRANT = "a policy, or the rights or ACL that grant the main permission; ACLs have no word for this one"
+    DEFAULT = "none is needed; the permission exists so that a policy can deny it"
     ACCOUNT_RIGHTS = "only the caller's rights in the account; S3 has no action that covers the effect"
 
 
@@ -61,7 +62,8 @@ class Operation:
     @property
     def actions(self) -> tuple[str, ...]:
         """The actions that need a grant of their own, the main one first."""
-        return tuple(each.action for each in self.permissions if each.granted_by is not GrantedBy.MAIN_GRANT)
+        implied = (GrantedBy.MAIN_GRANT, GrantedBy.DEFAULT)
+        return tuple(each.action for each in self.permissions if each.granted_by not in implied)
 
     @property
     def resource(self) -> str:

@@ -125,7 +125,7 @@ class Evaluation:
         """Refuses the request unless the policy allows every permission."""
         try:
             statements = self._decisive(policy)
-            is_allowed = None not in statements and _denying(statements) is None
+            is_allowed = not self._unallowed(statements) and _denying(statements) is None
             return None if is_allowed else _forbidden(self._request)
         except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
@@ -162,6 +162,11 @@ class Evaluation:
         is_tagged = operation.if_tagged and stored_tags(self._object_headers().get)
         return operation.permissions + operation.if_tagged if is_tagged else operation.permissions
 
+    def _unallowed(self, statements: tuple[Statement | None, ...]) -> list[Permission]:
+        """The permissions that need a grant and for which the policy has no statement. statements: of _decisive()."""
+        pairs = zip(self._permissions(), statements, strict=True)
+        return [each for each, statement in pairs if statement is None and each.granted_by is not GrantedBy.DEFAULT]
+
     def _decisive_of(
         self, policy: Policy | None, action: str, resource: str, values: ConditionValues
     ) -> Statement | None:
@@ -193,7 +198,7 @@ class Evaluation:
             return False
         if not self._policy_is_usable():
             statements = (None,) * len(permissions)
-        missing = [each for each, statement in zip(permissions, statements, strict=True) if statement is None]
+        missing = self._unallowed(statements)
         if not missing:
             self._request.environ[GROUND] = (POLICY, [each.name for each in statements if each is not None])
             return True

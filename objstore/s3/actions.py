@@ -137,10 +137,11 @@ def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
     acl = {key: headers[key] for key in _SETS_ACL & headers.keys()}
     found = []
     if action.endswith("Attributes"):
-        found.append(Permission(action.removesuffix("Attributes"), GrantedBy.MAIN_GRANT))
-    # AWS's example policies for uploads from other accounts require this ACL and allow only s3:PutObject.
-    if action == "s3:PutObject" and acl and acl != {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL}:
-        found.append(Permission("s3:PutObjectAcl", GrantedBy.MAIN_GRANT))
+        found.append(Permission(action.removesuffix("Attributes"), GrantedBy.DEFAULT))
+    if action == "s3:PutObject" and acl:
+        # AWS's example policies for uploads from other accounts require this ACL and allow only s3:PutObject.
+        is_for_owner = acl == {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL}
+        found.append(Permission("s3:PutObjectAcl", GrantedBy.DEFAULT if is_for_owner else GrantedBy.MAIN_GRANT))
     if action == "s3:CreateBucket":
         if acl and acl != {"HTTP_X_AMZ_ACL": "private"}:
             found.append(Permission("s3:PutBucketAcl"))
