@@ -175,7 +175,7 @@ def read_as(world, caller):
         headers = {"host": HOST, "authorization": "Bearer x"}
         return world.site.get(f"/{world.bucket}/k", headers, query="Signature=x&prefix=a").status
     user = temporary(world.site, MEMBER, Action="s3:*") if caller == TEMPORARY else caller
-    return world.site.s3(user, "GET", f"/{world.bucket}/k?Signature=x").status
+    return world.site.s3(user, "GET", f"/{world.bucket}/k?prefix=a").status
 
 
 @pytest.mark.parametrize(("key", "values"), VALUES.items(), ids=VALUES)
