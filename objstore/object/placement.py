@@ -11,7 +11,6 @@ from pathlib import Path
 
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
-from objstore.ring.lookup import primary_ids
 from objstore.ring.model import HASH_BITS, Node
 from objstore.ring.reload import ReloadingRing
 from objstore.wire.times import naming
@@ -30,8 +29,8 @@ class Placement:
 
     def primaries(self, policy_index: int, hash_hex: str) -> dict[str, str]:
         """The header that names those of an object; none without a ring."""
-        ring = self._rings[policy_index].find()
-        return {} if ring is None else naming(primary_ids(ring.rows, ring.partition(bytes.fromhex(hash_hex))))
+        named = self._rings[policy_index].named_primaries(bytes.fromhex(hash_hex))
+        return naming(named) if named else {}
 
     def established_primary(self, policy_index: int, partition: int, device_id: int) -> Node | None:
         """See ReloadingRing."""

@@ -73,8 +73,12 @@ class Sinks:
         stall_s: float,
         patience_s: float,
         on_lost: Callable[[Sink, PeerError], None],
+        *,
+        is_seat_shared: bool = False,
     ) -> None:
-        """stall_s: for a sink that the others can do without; patience_s: for one that they cannot."""
+        """stall_s: for a sink that the others can do without; patience_s: for one that they cannot.
+        is_seat_shared: two of the sinks count as one, so that a quorum may take one more than `needed`."""
+        self._indispensable = needed + is_seat_shared
         self.live = list(sinks)
         self._needed = needed
         self._stall_s = stall_s
@@ -95,7 +99,7 @@ class Sinks:
             sink.offer(pieces_of(sink))
         waiting = self._advance(self.live)
         while waiting and self.is_enough:
-            limit_s = self._stall_s if len(self.live) > self._needed else self._patience_s
+            limit_s = self._stall_s if len(self.live) > self._indispensable else self._patience_s
             wait_s = max(0.0, min(sink.stalled_since_s for sink in waiting) + limit_s - green.monotonic())
             green.wait_any((), [sink.exchange.connection.fd for sink in waiting], wait_s)
             waiting = self._advance(waiting)
@@ -136,7 +140,7 @@ class Sinks:
         now_s = green.monotonic()
         for sink in sinks:
             # One at a time: the next may be the one that the others cannot do without.
-            limit_now_s = self._stall_s if len(self.live) > self._needed else self._patience_s
+            limit_now_s = self._stall_s if len(self.live) > self._indispensable else self._patience_s
             if now_s - sink.stalled_since_s >= limit_now_s:
                 self._lose(sink, PeerTimedOut(f"took nothing for {limit_now_s:g} s"))
 

@@ -64,8 +64,8 @@ class AgreedRead:
         self._calls = calls
         self._clock = clock
         self._is_thorough = is_thorough
-        self._agreement = Agreement(len(calls.nodes))
-        self._voters = Voters()
+        self._agreement = Agreement(calls.seats.count, calls.seats.shared)
+        self._voters = Voters(calls.seats)
         self._levellings = self._failures = 0
         self._full: Exchange | None = None
         self.winner: Exchange | None = None
@@ -121,7 +121,7 @@ class AgreedRead:
         self._voters.record(full.node, one.headers)
         self._voters.record(short.node, other.headers)
         is_same = all(one.headers.get(name) == other.headers.get(name) for name in _DATES)
-        return is_same and len(self._voters.indexes) == 2
+        return is_same and len(self._voters.seats) == 2
 
     def _listen(self) -> tuple[int, ...]:
         """Until a majority has the same, or nobody is left to say more: then nobody."""
@@ -136,7 +136,7 @@ class AgreedRead:
     def _will_do(self, holders: tuple[int, ...]) -> bool:
         """Whether what these have may be answered."""
         agreement = self._agreement
-        if len(holders) >= agreement.majority or self._levellings >= _LEVELLINGS or agreement.spread() is None:
+        if agreement.is_majority(holders) or self._levellings >= _LEVELLINGS or agreement.spread() is None:
             return True
         return self._failures > 0 and not may_be_under_way(agreement.copy_of(holders[0]).touched, self._clock)
 
@@ -155,7 +155,7 @@ class AgreedRead:
             calls.ask(node, calls.how_new)  # Now by HEAD.
             return
         if not calls.is_answered(exchange):
-            self._agreement.lose(primary)
+            self._lose(primary)
             calls.ask_next(calls.how_new)
             return
         head = exchange.head
@@ -178,7 +178,7 @@ class AgreedRead:
             for holder in holders:
                 if self._calls.ask(self._calls.nodes[holder], self._calls.request):
                     break
-                self._agreement.lose(holder)
+                self._lose(holder)
             return False
         assert full.head is not None
         self.status, self._full = full.head.status, None
@@ -202,10 +202,14 @@ class AgreedRead:
             if primary in level and self._levellings > _LEVELLINGS:
                 self._agreement.brought(spread.holder, primary)
             else:
-                self._agreement.lose(primary)
+                self._lose(primary)
                 calls.ask(calls.nodes[primary], calls.how_new)
             self._drop_full_of(primary)
         return True
+
+    def _lose(self, primary: int) -> None:
+        self._agreement.lose(primary)
+        self._voters.lose(self._calls.nodes[primary])
 
     def _drop_full_of(self, primary: int) -> None:
         if self._full is not None and self._full.node.index == primary:

@@ -16,15 +16,19 @@ of a name has no vote against who has it. Handoffs have none at all.
 
 A primary without a vote may have lost what it acknowledged (voters.py). It is counted as if it had not answered;
 but when all have, whatever is left of the name is known, and the newest of it is brought to everybody.
+
+While a replica moves, majorities are those of seats (seats.py). A copy that is on a majority of only the old placement,
+or only the new one, may have been acknowledged by a proxy with another ring, so it is never passed over.
 """
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Callable, Collection, Iterable, Set
 from typing import NamedTuple
 
-from objstore.proxy.quorum import majority
-from objstore.wire.times import Times
+from objstore.core.timestamp import Timestamp
+from objstore.proxy.seats import Seats
+from objstore.wire.times import NOTHING, Times
 
 
 class Spread(NamedTuple):
@@ -35,11 +39,13 @@ class Spread(NamedTuple):
 
 
 class Agreement:
-    """Of the primaries 0 to count - 1. Each answer takes the place of the one before it."""
+    """Of the members of a partition, by index. Each answer takes the place of the one before it."""
 
-    def __init__(self, count: int) -> None:
-        self._count = count
-        self.majority = majority(count)
+    def __init__(self, count: int, shared: int | None = None) -> None:
+        """count, shared: as for Seats."""
+        self._seats = Seats(count, shared)
+        self._count = self._seats.member_count
+        self.majority = self._seats.majority
         self._copies: dict[int, Times] = {}
         self._voters: set[int] = set()
 
@@ -55,7 +61,7 @@ class Agreement:
     def lose(self, primary: int) -> None:
         """A primary that has answered does not any more."""
         self._copies.pop(primary, None)
-        self._voters.discard(primary)
+        self._voters -= self._seats.pair if primary in self._seats.pair else {primary}
 
     def copy_of(self, primary: int) -> Times:
         return self._copies[primary]
@@ -63,7 +69,10 @@ class Agreement:
     @property
     def is_quorate(self) -> bool:
         """Whether a majority has answered."""
-        return len(self._counted()) >= self.majority
+        return self.is_majority(self._counted())
+
+    def is_majority(self, members: Collection[int]) -> bool:
+        return self._seats.is_majority(members, self._voters) if self._seats.pair else len(members) >= self.majority
 
     @property
     def knows_nothing(self) -> bool:
@@ -74,16 +83,17 @@ class Agreement:
         """Who has just what the answer is to be; nobody while that cannot be said. Where they are no majority it may
         be a write that never had one, and that its proxy is about to date again."""
         known = _known(self._counted())
-        if len(known) < self.majority:
+        if not self.is_majority(known):
             return ()
-        bodies = sorted((times.data for times in known.values()), reverse=True)
-        changes = sorted((times.touched for times in known.values()), reverse=True)
+        bodies, changes = self._by_seat(known, min)
         last = self.majority - 1
+        if self._seats.pair and not self._is_settled(known, bodies[last], changes[last]):
+            return ()
         if len(self._voters) < self._count and (bodies[0], changes[0]) != (bodies[last], changes[last]):
             return ()  # Somebody who was not heard, or has forgotten, may have had the newest, too.
         agreed = bodies[last], changes[last]
         holders = tuple(index for index, times in _known(self._copies).items() if (times.data, times.touched) == agreed)
-        if len(holders) < self.majority and any(bodies[last] < body < changes[last] for body in bodies):
+        if not self.is_majority(holders) and any(bodies[last] < each.data < changes[last] for each in known.values()):
             return ()  # That body's PUT may yet reach a copy that lacks the POST, and then has come before the POST.
         return holders
 
@@ -97,11 +107,31 @@ class Agreement:
                 return Spread(holder, tuple(lacking))
         return None
 
+    def _by_seat(
+        self, known: dict[int, Times], choose: Callable[[Iterable[Timestamp]], Timestamp]
+    ) -> tuple[list[Timestamp], list[Timestamp]]:
+        """The timestamps of the bodies and of the last changes, one per seat, newest first. choose: picks that of the
+        shared seat from those of its members; one that does not know the name has the oldest possible."""
+        pair = self._seats.pair
+        bodies = [times.data for index, times in known.items() if index not in pair]
+        changes = [times.touched for index, times in known.items() if index not in pair]
+        if not pair.isdisjoint(known):
+            shared = [known.get(index, NOTHING) for index in pair.intersection(self._counted())]
+            bodies.append(choose(times.data for times in shared))
+            changes.append(choose(times.touched for times in shared))
+        return sorted(bodies, reverse=True), sorted(changes, reverse=True)
+
+    def _is_settled(self, known: dict[int, Times], body: Timestamp, change: Timestamp) -> bool:
+        """Whether nothing newer than this can have been acknowledged by the old placement or the new one."""
+        bodies, changes = self._by_seat(known, max)
+        rank = self.majority - 1 if len(self._voters) == self._count else 0
+        return (bodies[rank], changes[rank]) == (body, change)
+
     def _counted(self) -> dict[int, Times]:
         """Those who vote; where they are no majority, all, if everybody has answered."""
         if len(self._voters) == len(self._copies):
             return self._copies
-        if len(self._voters) < self.majority and len(self._copies) == self._count:
+        if not self.is_majority(self._voters) and len(self._copies) == self._count:
             return self._copies
         return {index: times for index, times in self._copies.items() if index in self._voters}
 

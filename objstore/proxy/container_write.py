@@ -56,7 +56,7 @@ class ContainerWrites:
             def telling(servers: Servers) -> list[BackendRequest]:
                 update_headers = [
                     target_headers(ACCOUNT, owner.partition, nodes, use_replication=replicated)
-                    for nodes in deal(owner.primaries, servers)
+                    for nodes in deal(owner.members, servers)
                 ]
                 return [BackendRequest(method, place.path, [*common, *each]) for each in update_headers]
 

@@ -19,7 +19,6 @@ from objstore.http.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.primary_calls import PrimaryCalls
-from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services, uses_replication
 from objstore.proxy.timestamps import after, dated, timestamp_of
 from objstore.proxy.voters import Voters
@@ -66,15 +65,18 @@ def _ask_all(calls: PrimaryCalls, post_quorum_s: float) -> _Answers | None:
     """Of a majority with votes, or of all. The rest get a moment: what failed, and lies with them alone, should not
     come to show over this change."""
     calls.ask_all(calls.how_new)
-    latest, unknown, voters, until_s = [], 0, Voters(), math.inf
+    unknown: set[int] = set()
+    answered = 0
+    latest, voters, until_s = [], Voters(calls.seats), math.inf
     while calls.active and green.monotonic() < until_s:
         for node, head in calls.wait_for_heads(until_s):
             if LATEST in head.headers:
                 latest.append(timestamp_in(head.headers, LATEST))
                 voters.record(node, head.headers)
             else:
-                unknown += 1
-        is_enough = len(voters.indexes) + unknown >= majority(len(calls.nodes))
+                unknown.add(calls.seats.of(node.index or 0))
+            answered += 1
+        is_enough = len(voters.seats) + len(unknown) >= calls.seats.majority
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
-    has_quorum = until_s < math.inf or len(latest) + unknown == len(calls.nodes)
+    has_quorum = until_s < math.inf or answered == len(calls.nodes)
     return _Answers(latest, bool(unknown)) if has_quorum else None

@@ -11,12 +11,11 @@ unless all have: then whatever is left is known.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import Exchange
 from objstore.proxy.primary_calls import PrimaryCalls
-from objstore.proxy.quorum import majority
 from objstore.proxy.voters import Voters
 from objstore.wire.times import DIGEST, NO_DATABASE, Digest
 
@@ -30,8 +29,8 @@ class LevelRead:
         self._calls = calls
         self._with_rows = with_rows
         self._digests: dict[int, Digest] = {}
-        self.voters = Voters()
-        self._needed = majority(len(calls.nodes))
+        self.voters = Voters(calls.seats)
+        self._needed = calls.seats.majority
         self._first: Exchange | None = None
         self.winner: Exchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
@@ -46,7 +45,7 @@ class LevelRead:
             calls.ask_next(calls.how_new)
         try:
             self._listen()
-            if self._first is not None and not self.is_unknown and len(self._counted()) >= needed:
+            if self._first is not None and not self.is_unknown and self._is_majority(self._counted()):
                 self._answer(self._first)
         finally:
             if self._first is not None and self.winner is None:
@@ -56,9 +55,12 @@ class LevelRead:
     def _counted(self) -> Mapping[int, Digest]:
         """What those hold who vote; where they are no majority, all, if everybody has answered."""
         voters = self.voters.indexes
-        if len(voters) < self._needed and len(self._digests) == len(self._calls.nodes):
+        if not self._is_majority(voters) and len(self._digests) == len(self._calls.nodes):
             return self._digests
         return {primary: digest for primary, digest in self._digests.items() if primary in voters}
+
+    def _is_majority(self, counted: Collection[int]) -> bool:
+        return self._calls.seats.is_majority(counted, counted)
 
     def _listen(self) -> None:
         """Until so many have said what they hold, and somebody has answered the request; where nobody has a database,
@@ -68,7 +70,7 @@ class LevelRead:
             for exchange in calls.wait():
                 self._take(exchange)
             counted = self._counted()
-            is_enough = len(counted) >= self._needed and self._first is not None
+            is_enough = self._is_majority(counted) and self._first is not None
             if is_enough and any(digest != NO_DATABASE for digest in counted.values()):
                 return
             if not calls.active and not calls.ask_next(calls.how_new if self._first else calls.request):

@@ -117,7 +117,8 @@ class Reading(NamedTuple):
 
 class Writing(NamedTuple):
     """Who serves a write. slots: of each replica, None for one whose node is left out. handoffs: to lend, in order.
-    doubtful: who was left out on the way, primaries first, to be asked when all others could not help."""
+    doubtful: who was left out on the way, primaries first, to be asked when all others could not help.
+    The source of a moving replica has a slot after those of the replicas."""
 
     slots: list[Node | None]
     handoffs: Iterator[Node]
@@ -145,6 +146,8 @@ class NodeOrder:
         if self._ordering.key is not None:
             primaries.sort(key=self._ordering.key)
         yield from primaries[:limit]
+        # The source of a moving replica has what its destination still lacks.
+        yield from self._usable((Node(node.device, handoff_index=0) for node in _source(ring, partition)), left_out)
         handoffs = self._usable(self._sorted_handoffs(ring, partition, limit), left_out)
         yield from islice(handoffs, max(0, limit - len(primaries)))
 
@@ -159,12 +162,15 @@ class NodeOrder:
         return primaries
 
     def voting(self, ring: Ring, partition: int) -> list[Node]:
-        """All primaries, in the order of a read; those that are left out come last."""
+        """All members, in the order of a read; those that are left out come last. The two that share the seat of a
+        moving replica follow the others, because that seat costs two requests; the source is the first of them."""
         left_out: list[Node] = []
-        primaries = list(self._usable(ring.primaries(partition), left_out))
+        primaries = list(self._usable(ring.members(partition), left_out))
         self._random.shuffle(primaries)
         if self._ordering.key is not None:
             primaries.sort(key=self._ordering.key)
+        if (move := ring.moves.get(partition)) is not None:
+            primaries.sort(key=lambda node: (node.id in move, node.id == move.destination))
         return primaries + left_out
 
     def lending(self, ring: Ring, partition: int) -> Reading:
@@ -176,7 +182,7 @@ class NodeOrder:
         return Reading(islice(handoffs, max(0, limit - count)), left_out)
 
     def _sorted_handoffs(self, ring: Ring, partition: int, limit: int) -> Iterator[Node]:
-        handoffs = ring.handoffs(partition)
+        handoffs = _handoffs(ring, partition)
         if self._ordering.key is None:
             yield from handoffs
         else:
@@ -186,11 +192,18 @@ class NodeOrder:
         """With write affinity, local nodes come before remote primaries; replication moves the copies on later.
         needs_primaries: nobody else has a vote, so that there can be no affinity."""
         primaries = list(ring.primaries(partition))
-        handoffs = _later(lambda: ring.handoffs(partition))
+        handoffs = _handoffs(ring, partition)
         if self._ordering.is_local is not None and not needs_primaries:
             primaries, handoffs = self._local_first(primaries, handoffs)
         left_out: list[Node] = []
-        return Writing(self._slots(primaries, left_out), self._usable(handoffs, left_out), left_out)
+        slots = self._slots(primaries, left_out)
+        if partition in ring.moves:
+            slots += self._written_source(ring, partition, left_out)
+        return Writing(slots, self._usable(handoffs, left_out), left_out)
+
+    def _written_source(self, ring: Ring, partition: int, left_out: list[Node]) -> list[Node]:
+        """The source of a moving replica. Under error limiting it is skipped, unless another member is, too."""
+        return [node for node in _source(ring, partition) if left_out or not self._errors.is_limited(node)]
 
     def _slots(self, nodes: Iterable[Node], left_out: list[Node]) -> list[Node | None]:
         slots: list[Node | None] = []
@@ -223,7 +236,7 @@ class NodeOrder:
     def deleting(self, ring: Ring, partition: int) -> Writing:
         """As writing() without affinity, and extra slots for the handoffs where affinity may have put copies."""
         primaries = list(ring.primaries(partition))
-        handoffs = _later(lambda: ring.handoffs(partition))
+        handoffs = _handoffs(ring, partition)
         left_out: list[Node] = []
         slots = self._slots(primaries, left_out)
         is_local = self._ordering.is_local
@@ -232,9 +245,16 @@ class NodeOrder:
             if count is None:
                 count = len(primaries) - sum(map(is_local, primaries))
             slots += list(islice((node for node in handoffs if is_local(node)), count))
+        slots += self._written_source(ring, partition, left_out)
         return Writing(slots, self._usable(handoffs, left_out), left_out)
 
 
-def _later(nodes: Callable[[], Iterator[Node]]) -> Iterator[Node]:
-    """Asked for only when the first is: few writes need a handoff."""
-    yield from nodes()
+def _source(ring: Ring, partition: int) -> tuple[Node, ...]:
+    """The source of the partition's moving replica, if it has one."""
+    return ring.members(partition)[-1:] if partition in ring.moves else ()
+
+
+def _handoffs(ring: Ring, partition: int) -> Iterator[Node]:
+    """Without the source of a moving replica, which is a member. Lazy: few requests need a handoff."""
+    move = ring.moves.get(partition)
+    yield from (node for node in ring.handoffs(partition) if move is None or node.id != move.source)

@@ -19,6 +19,7 @@ from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_s
 from objstore.proxy.fault import FaultLog
 from objstore.proxy.nodes import Timings
 from objstore.proxy.read import ReadTimes
+from objstore.proxy.seats import seats_of
 from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
@@ -62,7 +63,7 @@ class PrimaryCalls:
     def __init__(
         self, means: Means, times: ReadTimes, request: BackendRequest, primaries: Sequence[Node], use_replication: bool
     ) -> None:
-        """primaries: all, in the order in which they are to be asked."""
+        """primaries: all members of the partition, in the order in which they are to be asked."""
         self._means = means
         self._times = times
         self._use_replication = use_replication
@@ -70,6 +71,7 @@ class PrimaryCalls:
         kept = [item for item in request.headers if item[0] in _KEPT]
         self.how_new = BackendRequest(TIMES, request.path.partition("?")[0], [("Host", "localhost"), *kept])
         self.nodes = {node.index or 0: node for node in primaries}
+        self.seats = seats_of(primaries)
         self._waiting = deque(primaries)
         self.active: list[Exchange] = []
 

@@ -9,7 +9,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
-from objstore.proxy.quorum import majority
+from objstore.proxy.seats import seats_of
 from objstore.proxy.services import Place, Services
 from objstore.proxy.voters import Voters
 from objstore.ring.model import Node
@@ -45,12 +45,13 @@ class Promises:
     def ask(self, stamp: Timestamp, seen: Times) -> Outcome:
         """For a write with that timestamp, to an object that is as it was seen. What is given without a majority is
         withdrawn."""
-        primaries = self._place.primaries
-        needed = majority(len(primaries))
+        primaries = self._place.members
+        seats = seats_of(primaries)
+        needed = seats.majority
         asked = self._start(primaries, question(stamp, seen))
         deadline_s = green.monotonic() + PATIENCE_S
         statuses: list[int] = []
-        self.given, self.unsettled, voters = [], ZERO, Voters()
+        self.given, self.unsettled, voters = [], ZERO, Voters(seats)
         while asked and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             settled = wait_for_some(asked, deadline_s)
             if not settled:
@@ -64,14 +65,14 @@ class Promises:
                     earlier = [each.stamp for each in Unkept.all_in(exchange.head.headers) if each.is_open(seen)]
                     self.unsettled = max([self.unsettled, *earlier])
                     voters.record(exchange.node, exchange.head.headers)
-            if len(voters.indexes) == needed:
+            if len(voters.seats) == needed:
                 # Who promises a little later will have the write, too.
                 deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
         for exchange in asked:
             self._services.faults.failed(exchange.node, PeerTimedOut(f"no answer to {PROMISE}"))
             exchange.discard()
         # Who may have forgotten what it promised before does not count, unless nobody is left who could remember more.
-        is_given = len(voters.indexes) >= needed or len(self.given) == len(primaries)
+        is_given = len(voters.seats) >= needed or len(self.given) == len(primaries)
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return Outcome.GIVEN
         self.withdraw(stamp, self.given)

@@ -128,6 +128,9 @@ class WriteQuorum:
         self._held[slot], self._slots[slot] = self._slots[slot], 0
         self.success_count -= is_success(self._held[slot])
 
+    def counts_as_deleted(self, status: int) -> bool:
+        return self._counts_404_as_deleted and status == HTTPStatus.NOT_FOUND
+
     def _may_count_held(self) -> bool:
         """Whether all have answered, and nobody with a vote finds nothing where others find something. A DELETE of an
         object does not care: it is stored in any case."""

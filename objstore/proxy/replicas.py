@@ -25,7 +25,8 @@ class Replicas:
     """start() once; then take what has settled() off it, and say what that means.
 
     A slot is the number of a replica. Behind those of the replicas are nodes that are asked besides: they get the first
-    request, and nobody stands in for them."""
+    request, and nobody stands in for them. The source of a moving replica is one of them, but gets the request of the
+    replica whose seat it shares."""
 
     def __init__(
         self, caller: Caller, faults: FaultLog, plan: RequestPlan, count: int, *, use_replication: bool = False
@@ -168,7 +169,7 @@ class Replicas:
             node = None
 
     def _send(self, exchange: Exchange) -> None:
-        exchange.send(self.requests[exchange.slot if exchange.slot < self.count else 0])
+        exchange.send(self.requests[exchange.slot if exchange.slot < self.count else exchange.node.shares or 0])
         if exchange.failure is None:
             self.active.append(exchange)
         else:

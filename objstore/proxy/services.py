@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import random
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from itertools import filterfalse
 from typing import NamedTuple, Protocol
@@ -31,9 +31,11 @@ from objstore.proxy.primary_calls import Means, PlainPeers, PrimaryCalls
 from objstore.proxy.quorum import majority, quorum_size
 from objstore.proxy.read import Read, ReadTimes
 from objstore.proxy.read_plan import ReadPlan
+from objstore.proxy.seats import seats_of
 from objstore.proxy.settings import ProxySettings
 from objstore.proxy.targets import RequestPlan
 from objstore.proxy.upload import Upload
+from objstore.proxy.voters import Voters
 from objstore.proxy.write import Write, WriteTimes
 from objstore.ring.model import Node, Ring
 from objstore.runtime.clock import Clock, DatingClock
@@ -42,7 +44,7 @@ from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.lease import HOLDER
 from objstore.wire.object_read import CHANGED
 from objstore.wire.promise import Order
-from objstore.wire.times import WANTS_DIGEST, timestamp_in
+from objstore.wire.times import TIMES, WANTS_DIGEST, timestamp_in
 
 _PLACES_REMEMBERED = 1024
 REPLICATION_FLAG = "HTTP_X_BACKEND_USE_REPLICATION_NETWORK"
@@ -74,6 +76,11 @@ class Place(NamedTuple):
     @property
     def primaries(self) -> Sequence[Node]:
         return self.ring.primaries(self.partition)
+
+    @property
+    def members(self) -> Sequence[Node]:
+        """The primaries, and the source of a moving replica (seats.py)."""
+        return self.ring.members(self.partition)
 
     def writing(self, *, is_strong: bool = False) -> Writing:
         """Who gets a write. is_strong: whatever the policy."""
@@ -218,12 +225,14 @@ class Services:
     ) -> Read | AgreedRead | FoundRead:
         """Ask for an object, or how it is. The read has run. is_newest: the newest copy there is. is_agreed: as a
         majority has it, whatever the policy. is_thorough: see AgreedRead."""
-        primaries = place.primaries
-        if not (place.settings.is_strong or is_agreed) or len(primaries) == 1:
+        primaries, move = place.primaries, place.ring.moves.get(place.partition)
+        if not (place.settings.is_strong or is_agreed) or (len(primaries) == 1 and move is None):
             answers_required = len(primaries) if is_newest else 1
             return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
         if self._finder is not None and not (is_thorough or use_replication):
             usable = [*filterfalse(self._errors.is_limited, primaries)]
+            if move is not None:
+                usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
             if (found := self._finder.agreed(usable, majority(len(primaries)), request)) is not None:
                 return FoundRead(request, *found)
         agreed = AgreedRead(self.primary_calls(place, request, use_replication), self.clock, is_thorough=is_thorough)
@@ -243,7 +252,7 @@ class Services:
     ) -> Read | LevelRead:
         """Ask for an account or container; with_rows: what it lists counts, too. answers_required: see ReadPlan, where
         consistency is not strong. The read has run."""
-        if place.settings.is_strong and len(place.primaries) > 1:
+        if place.settings.is_strong and len(place.members) > 1:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
             level = LevelRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
             level.run()
@@ -254,10 +263,36 @@ class Services:
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
     def row_voters(self, place: Place) -> Sequence[Node]:
-        """The primaries of a database whose rows count: those that its servers named when they were asked last, which
+        """The members of a database whose rows count: those that its servers named when they were asked last, which
         is before each lease."""
         named = self._named.get(self._partition_key(place))
-        return [node for node in place.primaries if named is None or node.id in named]
+        return [node for node in place.members if named is None or node.id in named]
+
+    def is_row_quorum(self, place: Place, stored: Collection[Node]) -> bool:
+        """Whether every later listing of a database has a row that these of its members have stored."""
+        seats = seats_of(place.members)
+        counted = {node.index or 0 for node in self.row_voters(place) if node in stored}
+        in_pair = seats.pair & counted
+        if seats.is_majority(counted):
+            return True
+        if not in_pair or not seats.is_majority(counted, in_pair):
+            return False
+        # The row is enough only if the other member of the shared seat is not in sync, and only that one can tell.
+        return seats.is_majority(counted, self._in_sync_of_pair(place))
+
+    def _in_sync_of_pair(self, place: Place) -> Set[int]:
+        """Asks both members of a database's shared seat; the indexes of those that speak for it."""
+        calls = self.primary_calls(place, BackendRequest(TIMES, place.path, []), use_replication=False)
+        voters = Voters(calls.seats)
+        try:
+            for member in sorted(calls.seats.pair):
+                calls.ask(calls.nodes[member], calls.how_new)
+            while calls.active:
+                for node, head in calls.wait_for_heads():
+                    voters.record(node, head.headers)
+        finally:
+            calls.close()
+        return voters.indexes & calls.seats.pair
 
     def _note_voters(self, place: Place, named: Set[int] | None) -> None:
         if named is None or all(node.id in named for node in place.primaries):
@@ -376,7 +411,10 @@ class Services:
         own = place.settings
         times = WriteTimes(own.node_timeout, own.lend_timeout, own.post_quorum_timeout)
         count = len(place.primaries)
-        return Write(self.caller, self.faults, times, plan, count, use_replication=use_replication, **rules)
+        seats = seats_of(place.members) if place.partition in place.ring.moves else None
+        return Write(
+            self.caller, self.faults, times, plan, count, use_replication=use_replication, seats=seats, **rules
+        )
 
 
 def _here_first(finder: Finder) -> Key:

@@ -13,7 +13,7 @@ promise, or the write (wire/promise.py):
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from functools import reduce
 from typing import NamedTuple
 
@@ -21,7 +21,6 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.promises import Promises
-from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services
 from objstore.proxy.voters import Voters
 from objstore.runtime import green
@@ -34,11 +33,12 @@ _PAUSE_S = 0.05
 
 
 class _Survey(NamedTuple):
-    """What the primaries say. copies: by index. is_whole: all have answered."""
+    """What the primaries say. copies: by index. is_whole: all have answered. voters: indexes of those with a vote."""
 
     copies: dict[int, Times]
     unkept: Sequence[Unkept]
     is_whole: bool
+    voters: Set[int]
 
 
 class Settlement:
@@ -69,7 +69,7 @@ class Settlement:
                 if asks_all:
                     break
                 asks_all = True
-            elif self._is_made_level(survey.copies):
+            elif self._is_made_level(survey):
                 self._withdraw(waiting)
                 return newest
             else:
@@ -81,13 +81,13 @@ class Settlement:
         """Of a majority, or of all who answer; None without a majority."""
         calls = self._services.primary_calls(self._place, self._request, self._use_replication)
         calls.how_new = calls.request
-        count, voters = len(calls.nodes), Voters()
-        wanted = count if asks_all else majority(count)
+        count, voters = len(calls.nodes), Voters(calls.seats)
+        wanted = count if asks_all else calls.seats.majority
         copies, unkept, answered = {}, [], 0
         try:
             for _ in range(wanted):
                 calls.ask_next(calls.request)
-            while len(voters.indexes) < wanted and (calls.active or calls.ask_next(calls.request)):
+            while len(voters.seats) < wanted and (calls.active or calls.ask_next(calls.request)):
                 for node, head in calls.wait_for_heads():
                     answered += 1
                     voters.record(node, head.headers)
@@ -97,21 +97,25 @@ class Settlement:
                         unkept += Unkept.all_in(head.headers)
         finally:
             calls.close()
-        is_quorate = len(voters.indexes) >= majority(count) or answered == count
-        return _Survey(copies, unkept, answered == count) if is_quorate else None
+        is_quorate = len(voters.seats) >= calls.seats.majority or answered == count
+        return _Survey(copies, unkept, answered == count, voters.indexes) if is_quorate else None
 
-    def _is_made_level(self, copies: dict[int, Times]) -> bool:
+    def _is_made_level(self, survey: _Survey) -> bool:
         """Whether a majority has now whatever any of them had."""
         calls = self._services.primary_calls(self._place, self._request, self._use_replication)
-        needed = min(majority(len(calls.nodes)), len(copies))
+        copies = survey.copies
+
+        def is_enough(having: Set[int]) -> bool:
+            return len(having) == len(copies) or calls.seats.is_majority(having, survey.voters)
+
         for holder, own in copies.items():
             lacking = [other for other, times in copies.items() if not times.covers(own)]
-            having = len(copies) - len(lacking)
-            if having < needed and having + len(calls.spread(holder, lacking)) < needed:
+            having = copies.keys() - lacking
+            if not is_enough(having) and not is_enough(having.union(calls.spread(holder, lacking))):
                 return False
         return True
 
     def _withdraw(self, stamps: set[Timestamp]) -> None:
         promises = Promises(self._services, self._place, self._request.headers, use_replication=self._use_replication)
         for stamp in sorted(stamps):
-            promises.withdraw(stamp, self._place.primaries)
+            promises.withdraw(stamp, self._place.members)

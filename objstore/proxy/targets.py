@@ -40,7 +40,9 @@ def serving(servers: Servers) -> list[int]:
 def deal(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
     """Update targets for each slot: every node once, to a server beside it or else to the one with fewest; then again
     from the first node, as many as are needed when only a quorum of the slots succeeds. One for each slot without a
-    server, besides."""
+    server, besides. The source of a moving replica, if it is among the nodes, goes wherever its destination does."""
+    if nodes and (source := nodes[-1]).shares is not None:
+        return [[*each, source] if nodes[source.shares] in each else each for each in deal(nodes[:-1], servers)]
     slots = serving(servers)
     count = max(quorum_size(len(nodes)) + len(slots) - quorum_size(len(slots)), len(nodes))
     dealt: list[list[Node]] = [[] for _ in servers]

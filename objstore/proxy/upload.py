@@ -125,6 +125,7 @@ class Upload:
             times.lend_s,
             times.answer_s,
             lambda sink, _: self.write.replicas.failed(sink.exchange),
+            is_seat_shared=self.write.seats is not None,
         )
 
     # Finish
@@ -155,13 +156,12 @@ class Upload:
         plain = self._footers(footers)
         footers[CRC_FOOTER] = crc_text(self.digest.crc)
         checked = self._footers(footers)
-        takers = [
-            sink.exchange.slot for sink in sinks.live if sink.offers.footers and sink.offers.crc and sink.offers.targets
-        ]
-        shares = taken_over(write.replicas.requests, [sink.exchange.slot for sink in sinks.live], takers)
+        # The source of a moving replica has no update targets of its own.
+        offers = {sink.exchange.slot: sink.offers for sink in sinks.live if sink.exchange.node.shares is None}
+        takers = [slot for slot, offered in offers.items() if offered.footers and offered.crc and offered.targets]
+        shares = taken_over(write.replicas.requests, offers, takers)
         fuller = {slot: self._footers(footers | share) for slot, share in shares.items()}
         sinks.push(lambda sink: _ending(sink, plain, fuller.get(sink.exchange.slot, checked)))
-        offers = {sink.exchange.slot: sink.offers for sink in sinks.live}
         self._sinks = None
         write.finish([sink.exchange for sink in sinks.live])
         served = write.served()

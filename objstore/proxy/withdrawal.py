@@ -11,6 +11,9 @@ to pass it on no more, and say where it has got to. By the answers of three:
 
 Whom a server names as a primary, and this proxy's ring does not, counts as one that is silent. It may have been sent
 the write as a handoff.
+
+Of a moving replica (seats.py), both members have to respond for their seat, and the seat may have the write if either
+of them may.
 """
 
 from __future__ import annotations
@@ -49,12 +52,18 @@ def is_withdrawn(
     """Whether no majority has had the write, or will. headers: of any request about the object.
 
     holders: see reach. handoffs: those that have stored it, or may have."""
-    primaries, needed = {node.id for node in place.primaries}, majority(len(place.primaries))
-    if len(holders) >= needed:
+    primaries, needed = {node.id for node in place.members}, majority(len(place.primaries))
+    move = place.ring.moves.get(place.partition)
+
+    def seat_count(devices: Set[int]) -> int:
+        return len(devices) - (move is not None and move.source in devices and move.destination in devices)
+
+    if seat_count(holders) >= needed:
         return False
     asked = [*plain_headers(headers), *withdrawal_of_write(stamp, sorted(primaries))]
     calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, asked), use_replication)
     answers: dict[int, Passage] = {}
+    answered: set[int] = set()
     try:
         calls.ask_all(calls.request)
         while calls.active:
@@ -62,8 +71,10 @@ def is_withdrawn(
                 # Who does not know the question brings nothing to others for a read, either.
                 if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
                     answers[node.id] = Passage.of(head.headers)
+                    answered.add(node.index or 0)
                     primaries.update(devices_in(head.headers.get(PRIMARIES)))
-            if len(answers) >= needed > len(reach(primaries, holders | (handoffs & primaries), answers)):
+            reached = reach(primaries, holders | (handoffs & primaries), answers)
+            if calls.seats.is_majority(answered) and seat_count(reached) < needed:
                 return True
         return False
     finally:

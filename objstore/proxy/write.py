@@ -12,6 +12,9 @@ whole stands firm. The times:
 Nodes under error limiting are asked when the quorum cannot be had without them. Where primaries know nothing of an
 object that a POST is about, handoffs are asked, as for a read: it may have been stored on them alone (quorum.py).
 
+The source of a moving replica is sent the write as well. Where consistency is strong, its response and that of the
+destination become one vote (seats.py); otherwise it counts like a handoff of the destination.
+
 A small request goes out whole: run(). Before a body (upload.py) all are asked who takes it: open(), then finish().
 """
 
@@ -20,6 +23,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from objstore.core.headers import LATER
 from objstore.http.client import PeerBroken, ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import Caller, Exchange
@@ -27,6 +31,7 @@ from objstore.proxy.fault import FaultLog
 from objstore.proxy.nodes import Writing
 from objstore.proxy.quorum import WriteQuorum
 from objstore.proxy.replicas import Replicas
+from objstore.proxy.seats import Seats
 from objstore.proxy.takeover import repeated, taken_over
 from objstore.proxy.targets import RequestPlan
 from objstore.proxy.voters import Voters
@@ -44,6 +49,7 @@ from objstore.proxy.write_states import (
 from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.wire.object_put import Offers
+from objstore.wire.times import VOTE
 
 FINAL_PATIENCE_S = 60.0
 """How long the last answers are awaited while the quorum is missing: the body is gone, and fsync of it may be slow."""
@@ -80,9 +86,11 @@ class Write:
         replica_count: int,
         *,
         use_replication: bool = False,
+        seats: Seats | None = None,
         **rules: bool,
     ) -> None:
-        """rules: see WriteQuorum."""
+        """seats: where a replica moves. rules: see WriteQuorum."""
+        self.seats = seats
         self.times = times
         self.quorum = WriteQuorum(replica_count, **rules)
         self.replicas = Replicas(caller, faults, plan, replica_count, use_replication=use_replication)
@@ -93,9 +101,13 @@ class Write:
         self.stored: dict[int, Node] = {}
         """Who did the write, by slot."""
         self._ready: dict[int, Exchange] = {}
-        self._voters = Voters()
+        self._voters = Voters(seats)
         self._voting: dict[int, int] = {}
-        """Primaries whose answers were counted: the slot of each."""
+        """Seats whose answers were counted: the slot of each."""
+        self._pair: dict[int, WriteReply] = {}
+        """The replies of the members of the shared seat, by index."""
+        self._speaker: WriteReply | None = None
+        """The one of those replies that is the vote of the seat."""
         self._needs_footers = self._can_be_dated_again = False
         self._has_looked_further = False
 
@@ -108,10 +120,23 @@ class Write:
     @property
     def votes(self) -> Sequence[WriteReply]:
         """The replies, where consistency is strong: a primary without a vote is no more than a handoff."""
+        if self._pair:
+            return [reply._replace(is_primary=self._has_voted(reply)) for reply in self.replies]
         if len(self._voting) == self.replicas.count:
             return self.replies
         slots = self._voting.values()
         return [reply if reply.slot in slots else reply._replace(is_primary=False) for reply in self.replies]
+
+    @property
+    def shared_votes(self) -> Sequence[WriteReply]:
+        """The replies of those members of a shared seat that are in sync, whichever of them is in `votes`."""
+        return [reply for reply in self._pair.values() if VOTE not in reply.headers]
+
+    def _has_voted(self, reply: WriteReply) -> bool:
+        if any(reply is each for each in self._pair.values()):
+            assert self.seats is not None
+            return reply is self._speaker and self.seats.shared in self._voting
+        return reply.is_primary and reply.slot in self._voting.values()
 
     def reply_for(self, status: int) -> WriteReply | None:
         """The first reply of that status: the one whose headers and text the client gets."""
@@ -124,8 +149,8 @@ class Write:
         self.replicas.start(whom)
         self._gather(self._standing, self.times.answer_s)
         self.replicas.give_up("no answer")
-        if len(self.stored) < self.replicas.count:
-            self.pass_rows_on(self.served(), list(self.stored))
+        if len(self.stored) < self.replicas.count or self.seats is not None:
+            self.pass_rows_on(self.served(), [slot for slot in self.stored if slot < self.replicas.count])
         return self.status
 
     def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
@@ -179,15 +204,20 @@ class Write:
                 self.replicas.tell(self.stored[slot], repeated(request, footers, etag), self.times.lend_s)
 
     def _standing(self) -> Standing:
-        return standing(self.quorum, (exchange.slot for exchange in self.replicas.active if self._votes(exchange)))
+        return standing(self.quorum, (_slot_of(exchange) for exchange in self.replicas.active if self._votes(exchange)))
 
     def _standing_before_body(self) -> Standing:
-        ready = sum(map(self._votes, self._ready.values()))
+        voting = [exchange for exchange in self._ready.values() if self._votes(exchange)]
+        if self.seats is not None and self.quorum.is_strong:
+            in_pair = sum(exchange.node.index in self.seats.pair for exchange in voting)
+            ready = len(voting) - in_pair + (in_pair == 2)
+        else:
+            ready = len(set(map(_slot_of, voting)))
         return standing_before_body(self.quorum.quorum, ready, [reply.status for reply in self.replies])
 
     def _votes(self, exchange: Exchange) -> bool:
         is_primary = exchange.node.index is not None
-        return exchange.slot < self.replicas.count and (is_primary or not self.quorum.is_strong)
+        return _slot_of(exchange) < self.replicas.count and (is_primary or not self.quorum.is_strong)
 
     def _gather(self, standing_of: Callable[[], Standing], answer_s: float) -> None:
         """Take answers until nobody is waited for."""
@@ -238,29 +268,43 @@ class Write:
             return replicas.failed(exchange)
         if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             return replicas.refused(exchange, head.status)
-        is_primary = exchange.node.index is not None
-        self.replies.append(WriteReply(slot, head.status, head.headers, body, is_primary, exchange.node.id))
+        is_primary = exchange.node.index is not None and exchange.node.shares is None
+        reply = WriteReply(_slot_of(exchange), head.status, head.headers, body, is_primary, exchange.node.id)
+        self.replies.append(reply)
         if head.status == HTTPStatus.CONFLICT and is_primary and self._can_be_dated_again:
             replicas.spare_doubtful()
         is_stored = is_success(head.status)
         replicas.happened(slot, Event.STORED if is_stored else Event.DECLINED)
-        if slot < replicas.count:
-            self._count(exchange, head)
+        if reply.slot < replicas.count:
+            self._count(exchange.node, reply)
             if is_stored:
                 self.stored[slot] = exchange.node
         return None
 
-    def _count(self, exchange: Exchange, head: ResponseHead) -> None:
-        primary = exchange.node.index
-        if primary is None or not self.quorum.is_strong:
-            return self.quorum.vote(exchange.slot, head.status, is_primary=primary is not None)
-        self._voters.record(exchange.node, head.headers)
-        voters = self._voters.indexes
+    def _count(self, node: Node, reply: WriteReply) -> None:
+        seat, slot = node.index, reply.slot
+        if seat is None or not self.quorum.is_strong:
+            return self.quorum.vote(slot, reply.status, is_primary=reply.is_primary)
+        self._voters.record(node, reply.headers)
+        voters = self._voters.seats
         for former in self._voting.keys() - voters:
             self.quorum.hold(self._voting.pop(former))
-        if primary in voters:
-            self._voting[primary] = exchange.slot
-        return self.quorum.vote(exchange.slot, head.status, has_vote=primary in voters)
+        if self.seats is not None and seat in self.seats.pair:
+            self._pair[seat] = reply
+            if len(self._pair) < 2:
+                return None
+            seat = self.seats.of(seat)
+            slot = self._pair[seat].slot
+            reply = self._speaker = max(self.shared_votes or self._pair.values(), key=self._objection)
+        if seat in voters:
+            self._voting[seat] = slot
+        return self.quorum.vote(slot, reply.status, has_vote=seat in voters)
+
+    def _objection(self, reply: WriteReply) -> tuple[bool, bool, bool, int]:
+        """Orders the replies of a shared seat, which has done a write only if both members have: a refusal comes first,
+        then a member that has something later, then one that had the object to be deleted."""
+        is_done = is_success(reply.status) or self.quorum.counts_as_deleted(reply.status)
+        return not is_done, LATER in reply.headers, is_success(reply.status), reply.status
 
     def _take_interim(self, exchange: Exchange, head: ResponseHead) -> None:
         """A 100 Continue."""
@@ -276,5 +320,11 @@ class Write:
             earlier.discard()
         self.replicas.happened(slot, Event.CONTINUED)
         self._ready[slot] = exchange
-        self.ready_heads.append(WriteReply(slot, head.status, head.headers, b""))
+        self.ready_heads.append(WriteReply(slot, head.status, head.headers, b"", exchange.node.shares is None))
         return None
+
+
+def _slot_of(exchange: Exchange) -> int:
+    """The slot that an exchange counts for. The source of a moving replica counts for that of its destination."""
+    shares = exchange.node.shares
+    return exchange.slot if shares is None else shares

@@ -6,6 +6,10 @@ comes back something will be missing. One that has no vote gets it when all its 
 drive has everything that they have (wire/catch_up.py). That is enough: what was acknowledged is on a majority, and
 where one copy of it was lost another has it. Nobody has to ask whether the others have votes themselves: what none of
 them has is nowhere.
+
+While a replica moves (ring/moves.py), its source keeps its vote and counts as one of those primaries. The destination
+catches up twice. Proxies do not depend on it while it has no vote, so it may miss a request that is in flight when it
+gets the vote; the second round, RING_KNOWN_S later, fetches that. The move cannot end before the second round is done.
 """
 
 from __future__ import annotations
@@ -38,12 +42,15 @@ Ask = Callable[[Node, int, Sequence[tuple[str, str]], bytes], Reply | NodeFailur
 
 @dataclass(frozen=True, slots=True)
 class Lacking:
-    """What a drive has no vote for. own: its id in the ring. mark: of the file that says so."""
+    """What a drive has no vote for. own: its id in the ring. mark: of the file that says so.
+
+    is_second_round: the drive has all its votes, and these are the partitions that have moved to it."""
 
     ring: Ring
     own: int
     mark: str
     partitions: Sequence[int]
+    is_second_round: bool = False
 
 
 class CatchingUp:
@@ -57,6 +64,10 @@ class CatchingUp:
         self._ring: Ring | None = None
         self._ring_since_s = 0.0
         self._assigned: dict[int, frozenset[str]] = {}
+        self._leaving: dict[int, frozenset[str]] = {}
+        self._second_round: dict[int, set[int]] = {}
+        """By device id: the partitions that are moving to it and have not had their second round under this ring."""
+        self._voted_s: dict[int, float] = {}
 
     def lacking(self, drive: str, ring: Ring, own: int) -> Lacking | None:
         """None when the drive has all its votes. own: its id in the ring. Raises OSError."""
@@ -66,25 +77,31 @@ class CatchingUp:
         assigned = self._assigned.get(own)
         if assigned is None:
             assigned = self._assigned[own] = frozenset(map(str, partitions_of(ring.rows, own)))
+            self._leaving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.source == own)
+            self._second_round[own] = {each for each, move in ring.moves.items() if move.destination == own}
+        kept = assigned | self._leaving[own] if self._leaving[own] else assigned
         known = self._votes.ballot(drive)
         # One that was never marked has voted for all it was asked about, and goes on.
-        has = assigned if known is None else known.under(ring.partition_count) & assigned
+        has = kept if known is None else known.under(ring.partition_count) & kept
         if known is None or has != known.partitions or not self._is_fresh(known):
             known = self._votes.write(self._fs, drive, Ballot(has, ring.partition_count))
-        if has == assigned:
-            return None
-        return Lacking(ring, own, known.mark, sorted(map(int, assigned - has)))
+        if not has >= assigned:
+            return Lacking(ring, own, known.mark, sorted(map(int, assigned - has)))
+        if self._second_round[own]:
+            return Lacking(ring, own, known.mark, sorted(self._second_round[own]), is_second_round=True)
+        return None
 
     def catch_up(self, drive: str, lacking: Lacking) -> int:
-        """Get what is lacking, and the votes; how many partitions are left without. Raises OSError."""
+        """Get what is lacking, and the votes; how many partitions are left without, or await their second round.
+        Raises OSError."""
         left = len(lacking.partitions)
         if self._clock.monotonic() - self._ring_since_s < RING_KNOWN_S:
             return left
+        if lacking.is_second_round:
+            return self._catch_up_again(lacking)
         mark = lacking.mark
         for some in _pieces(lacking.partitions):
-            level = set(some)
-            for node, shared in _by_node(lacking, some):
-                level -= set(shared) - self._confirmed(node, lacking.own, shared)
+            level = self._fetched(lacking, some)
             known = self._votes.ballot(drive)
             if known is None or known.mark != mark:
                 break  # Another drive stands there: what was brought was for the one before.
@@ -92,9 +109,24 @@ class CatchingUp:
                 mark = self._votes.write(
                     self._fs, drive, replace(known, partitions=known.partitions | set(map(str, level)))
                 ).mark
+                self._voted_s[lacking.own] = self._clock.monotonic()
             left -= len(level)
         _log.info("drive=%s partitions without a vote=%d of %d", drive, left, len(lacking.partitions))
-        return left
+        return left or len(self._second_round[lacking.own])
+
+    def _catch_up_again(self, lacking: Lacking) -> int:
+        waiting = self._second_round[lacking.own]
+        if self._clock.monotonic() - self._voted_s.get(lacking.own, self._ring_since_s) >= RING_KNOWN_S:
+            for some in _pieces(lacking.partitions):
+                waiting -= self._fetched(lacking, some)
+        return len(waiting)
+
+    def _fetched(self, lacking: Lacking, partitions: Sequence[int]) -> set[int]:
+        """Has every other member send what it has of these partitions; returns those that all of them confirm."""
+        level = set(partitions)
+        for node, shared in _by_node(lacking, partitions):
+            level -= set(shared) - self._confirmed(node, lacking.own, shared)
+        return level
 
     def _is_fresh(self, known: Ballot) -> bool:
         return bool(known.mark) and abs(self._clock.now().seconds - known.written_s) < _WRITTEN_EVERY_S
@@ -126,10 +158,10 @@ def _pieces(partitions: Sequence[int]) -> Iterator[list[int]]:
 
 
 def _by_node(lacking: Lacking, partitions: Sequence[int]) -> Iterator[tuple[Node, list[int]]]:
-    """The other primaries, each with those of the partitions that it has, too."""
+    """The other members, each with those of the partitions that it has, too."""
     shared: dict[int, tuple[Node, list[int]]] = {}
     for partition in partitions:
-        for node in lacking.ring.primaries(partition):
+        for node in lacking.ring.members(partition):
             if node.id != lacking.own:
                 shared.setdefault(node.id, (node, []))[1].append(partition)
     yield from shared.values()

@@ -25,7 +25,7 @@ from objstore.ring.table import MAX_TABLE_BYTES
 HOURS_MAX = 255  # Hours since a partition moved are kept in a byte.
 _HOUR_S = 3600
 _ID_TYPECODES = {2: "H", 4: "I"}
-_TWO_BYTE_IDS = 0xFFFF  # This one means "no device".
+TWO_BYTE_IDS = 0xFFFF  # This one means "no device".
 
 
 class BuilderError(DomainError):
@@ -115,7 +115,7 @@ class RingBuilder:
     @property
     def id_bytes(self) -> int:
         """Bytes that device ids need; with more than two the ring must be written in version 2."""
-        return 2 if len(self.devices) <= _TWO_BYTE_IDS else 4
+        return 2 if len(self.devices) <= TWO_BYTE_IDS else 4
 
     def live_devices(self) -> Iterator[Device]:
         """Those in the list, also the ones that go at the next rebalance."""
@@ -246,6 +246,10 @@ class RingBuilder:
     def note_all_moved(self, now_s: int) -> None:
         """Count every partition as just moved: for who does not know better."""
         self._note_moves(b"\x01" * self.partition_count, now_s)
+
+    def hold(self, partitions: Collection[int], now_s: int) -> None:
+        """Count these partitions as just moved, so that min_part_hours keeps their other replicas in place."""
+        self._note_moves(bytes(partition in partitions for partition in range(self.partition_count)), now_s)
 
     # Rebalance
 

@@ -5,6 +5,7 @@
       4     2   big-endian 1
       6     4   big-endian J
       10    J   JSON: devs, part_shift, replica_count (rows), byteorder [, version] [, next_part_power]
+                [, objstore_moves]
       10+J  …   rows of 2-byte device ids
 
 Called by fileformat. See doc/formats/rings.md.
@@ -21,6 +22,7 @@ from objstore.ring import header_json
 from objstore.ring.device_fields import fields_of
 from objstore.ring.gzip_member import GzipReader, GzipWriter
 from objstore.ring.model import InvalidRing, Ring
+from objstore.ring.moves import moves_fields, moves_of
 from objstore.ring.table import bytes_of, check_assignment, checked_devices, full_table_bytes, rows_of
 
 VERSION = 1
@@ -45,7 +47,7 @@ def read(reader: GzipReader) -> Ring:
     reader.finish()
     rows = rows_of(table, header.part_shift, _ID_BYTES, byteorder)
     check_assignment(rows, devices)
-    return Ring(header, rows, devices)
+    return Ring(header, rows, devices, moves_of(fields, rows, devices))
 
 
 def read_fields(reader: GzipReader) -> dict[str, Any]:
@@ -64,6 +66,7 @@ def write(writer: GzipWriter, ring: Ring) -> bytes:
             "devs": [None if device is None else fields_of(device) for device in ring.devices],
             "replica_count": len(ring.rows),
             **header_json.header_fields(ring.header),
+            **moves_fields(ring.moves),
         }
     )
     writer.write(struct.pack("!I", len(header)) + header)

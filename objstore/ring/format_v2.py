@@ -2,6 +2,7 @@
 
     plaintext of the gzip member: R1NG, big-endian 2, then blobs (big-endian u64 length, bytes):
       swift/ring/metadata     JSON: part_shift, dev_id_bytes, replica_count (true value), version [, next_part_power]
+                              [, objstore_moves]
       swift/ring/devices      JSON list of devices
       swift/ring/assignments  all rows, big-endian
       index                   JSON: section -> [compressed start, start, compressed end, end, "sha256", digest]
@@ -22,6 +23,7 @@ from objstore.ring import header_json
 from objstore.ring.device_fields import fields_of
 from objstore.ring.gzip_member import GzipReader, GzipWriter
 from objstore.ring.model import InvalidRing, Ring
+from objstore.ring.moves import moves_fields, moves_of
 from objstore.ring.table import (
     MAX_TABLE_BYTES,
     TYPECODES,
@@ -110,7 +112,7 @@ def read(reader: GzipReader) -> Ring:
     sections.check()
     rows = rows_of(table, header.part_shift, id_bytes, "big")
     check_assignment(rows, devices)
-    return Ring(header, rows, devices)
+    return Ring(header, rows, devices, moves_of(fields, rows, devices))
 
 
 def read_fields(reader: GzipReader) -> dict[str, Any]:
@@ -125,6 +127,7 @@ def write(writer: GzipWriter, ring: Ring, id_bytes: int) -> bytes:
         "dev_id_bytes": id_bytes,
         "replica_count": ring.replica_count,
         **header_json.header_fields(ring.header),
+        **moves_fields(ring.moves),
     }
     devices = [None if device is None else fields_of(device) for device in ring.devices]
     index = dict(

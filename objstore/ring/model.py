@@ -7,7 +7,7 @@ by fileformat.load or by a builder's to_ring, both of which have checked it; not
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -57,11 +57,15 @@ class Device:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A device as the answer to one question. Primaries have an index, handoffs a handoff_index; both count from 0."""
+    """A device as the answer to one question. Primaries have an index, handoffs a handoff_index; both count from 0.
+
+    The source of a moving replica has the index after the last primary, and in `shares` that of its destination.
+    """
 
     device: Device
     index: int | None = None
     handoff_index: int | None = None
+    shares: int | None = None
 
     @property
     def id(self) -> int:
@@ -89,6 +93,13 @@ class Node:
         return self.device.replication_ip, self.device.replication_port
 
 
+class Move(NamedTuple):
+    """A replica on its way from one device to another, by their ids (moves.py)."""
+
+    source: int
+    destination: int
+
+
 class RingHeader(NamedTuple):
     """What a ring says about itself beside its table. version: None in files that do not tell."""
 
@@ -103,6 +114,7 @@ class Ring:
     rows: one per replica, each of 2^(32 - part_shift) device ids, but the last may be shorter.
     devices: by id; None where a device was removed; device_count: of the others.
     next_part_power: set while the partition power is being raised.
+    moves: by partition, the replicas whose source is still a member of the quorum.
     """
 
     __slots__ = (
@@ -114,12 +126,20 @@ class Ring:
         "version",
         "next_part_power",
         "device_count",
+        "moves",
         "_nodes",
         "_primaries",
         "_tiers",
     )
 
-    def __init__(self, header: RingHeader, rows: Sequence[Row[int]], devices: Sequence[Device | None]) -> None:
+    def __init__(
+        self,
+        header: RingHeader,
+        rows: Sequence[Row[int]],
+        devices: Sequence[Device | None],
+        moves: Mapping[int, Move] | None = None,
+    ) -> None:
+        self.moves = moves or {}
         self.part_shift, self.version, self.next_part_power = header
         self.rows = tuple(rows)
         self.devices = tuple(devices)
@@ -153,6 +173,19 @@ class Ring:
                 self._primaries.clear()
             self._primaries[partition] = found
         return found
+
+    def members(self, partition: int) -> tuple[Node, ...]:
+        """The devices that keep the partition and form its quorums: the primaries, followed by the source of a moving
+        replica. Raises IndexError."""
+        primaries = self.primaries(partition)
+        move = self.moves.get(partition)
+        if move is None:
+            return primaries
+        shares = next(node.index for node in primaries if node.id == move.destination)
+        return (*primaries, Node(self._device(move.source), index=len(primaries), shares=shares))
+
+    def with_moves(self, moves: Mapping[int, Move]) -> Ring:
+        return Ring(self.header, self.rows, self.devices, moves)
 
     def _find_primaries(self, partition: int) -> tuple[Node, ...]:
         self._check(partition)

@@ -12,10 +12,14 @@ import os
 from pathlib import Path
 
 from objstore.ring.fileformat import RingFileError, load
+from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Node, Ring
 from objstore.runtime.clock import Clock, SystemClock
 
 CHECK_INTERVAL_S = 15.0
+GRACE_INTERVALS = 2
+"""For how many intervals after the arrival of a ring file the previous placement of a moving replica still counts: one
+for the file to reach every other machine, and one for the processes there to reload it."""
 
 _logger = logging.getLogger(__name__)
 
@@ -29,7 +33,7 @@ class ReloadingRing:
         self._clock = clock or SystemClock()
         self._ring: Ring | None = None
         self._checked_s = 0.0
-        self._missed_s = self._known_s = -math.inf
+        self._missed_s = self._known_s = self._grace_end_s = -math.inf
         # What the file was when it was last read, well or not: a bad file is neither read nor reported again.
         self._signature: tuple[int, ...] | None = None
 
@@ -41,6 +45,7 @@ class ReloadingRing:
             self._signature = self._file_signature()
             self._ring = load(self.path)
             self._checked_s = now
+            self._begin_grace()
         elif now - self._checked_s >= self._interval_s:
             self._checked_s = now
             self._refresh(self._ring)
@@ -56,11 +61,27 @@ class ReloadingRing:
             self._missed_s = self._clock.monotonic()
             return None
 
+    def named_primaries(self, digest: bytes) -> list[int]:
+        """The ids that a server reports as the primaries of a name (proxy/voters.py); none without a ring.
+
+        During the grace period they include the source of a moving replica, so that a proxy with the previous ring
+        keeps all three of its replicas. After that such a proxy can no longer form a quorum with the source."""
+        ring = self.find()
+        if ring is None:
+            return []
+        partition = ring.partition(digest)
+        ids = primary_ids(ring.rows, partition)
+        if partition in ring.moves and self._clock.monotonic() < self._grace_end_s:
+            ids.append(ring.moves[partition].source)
+        return ids
+
     def established_primary(self, partition: int, device_id: int) -> Node | None:
         """A device, if it is a primary of the partition for every process that follows this file; so None for a while
-        after the file has changed."""
+        after the file has changed, and during the grace period of a moving replica."""
         ring = self.find()
         if ring is None or self._clock.monotonic() < self._known_s or partition >= ring.partition_count:
+            return None
+        if partition in ring.moves and self._clock.monotonic() < self._grace_end_s:
             return None
         return next((node for node in ring.primaries(partition) if node.id == device_id), None)
 
@@ -76,7 +97,12 @@ class ReloadingRing:
             _logger.error("ring not reloaded, keeping the one in use: %s version=%s", error, old.version)
             return
         self._known_s = self._clock.monotonic() + self._interval_s - self._file_age_s()
+        self._begin_grace()
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)
+
+    def _begin_grace(self) -> None:
+        """The period runs from the arrival of the file, so that it ends at the same time in every worker."""
+        self._grace_end_s = self._clock.monotonic() + GRACE_INTERVALS * self._interval_s - self._file_age_s()
 
     def _file_age_s(self) -> float:
         """Since it was put there; 0 where that is not known."""

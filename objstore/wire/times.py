@@ -23,6 +23,8 @@ A server that has a ring also says who the primaries are by it, here and in answ
 
     X-Backend-Objstore-Primaries: 3,17,5                  ids of devices
 
+For a short time after a ring has begun to move a replica, they include its source (ring/reload.py).
+
 An account or container server says what its database holds:
 
     TIMES /device/partition/account[/container]

@@ -11,6 +11,8 @@ is compared by itself (object/survey.py). A handoff brings everything to all pri
        nothing of it (object/handlers/ssync.py: then it is readable there, and synced)
     4. what every primary has confirmed is removed, if its directory still holds exactly what was offered
 
+The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move.
+
 A crash anywhere leaves too many copies, never too few. Digests decide what is worth looking at; they never decide that
 anything is removed. See doc/formats/replication.md.
 """
@@ -213,7 +215,7 @@ class ObjectReplicator:
         """The other primaries; None where the device is none."""
         if partition >= ring.partition_count:
             return None
-        role = role_of(ring.primaries(partition), lambda node: self.here.is_device(node, device))
+        role = role_of(ring.members(partition), lambda node: self.here.is_device(node, device))
         return None if role.is_handoff else role.peers
 
     def _agreements_on(self, device: str, policy_index: int, ring: Ring) -> Agreements:
@@ -234,7 +236,7 @@ class ObjectReplicator:
     def _primaries_with(self, device: str, ring: Ring, partition: int) -> Sequence[Node]:
         """Of a partition, if the device is one of them: a handoff has to bring home what it has, however equal it was
         under the ring before."""
-        found = ring.primaries(partition)
+        found = ring.members(partition)
         return found if any(self.here.is_device(node, device) for node in found) else ()
 
     def _memory_of(self, directory: Path, device: str, policy_index: int) -> Path:
@@ -327,7 +329,7 @@ class ObjectReplicator:
         if ring is None or number >= ring.partition_count:
             self._fail(counts, job, "the ring has no such partition; it is left as it is")
             return counts
-        role = role_of(ring.primaries(number), lambda node: self.here.is_device(node, job.device))
+        role = role_of(ring.members(number), lambda node: self.here.is_device(node, job.device))
         try:
             if role.is_handoff:
                 self._revert(job, role.peers, counts)

@@ -8,6 +8,7 @@ from objstore.http.client import PeerTimedOut
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.replication.catching_up import RING_KNOWN_S, CatchingUp
+from objstore.ring.model import Move
 from objstore.runtime.fs import Fs
 from objstore.runtime.votes import Votes, withhold
 from objstore.wire import catch_up
@@ -128,3 +129,26 @@ def test_a_drive_that_is_replaced_meanwhile_has_no_vote_for_what_the_one_before_
 
     node.peers.answers[1] = replaced
     assert (node.run_pass(), node.has()) == (6, set())
+
+
+def test_the_source_of_a_moving_replica_keeps_its_vote_until_the_move_ends(tmp_path):
+    node = Node(tmp_path)
+    moving = RING.with_moves({1: Move(OWN, 3)})
+    assert (node.run_pass(moving), node.has()) == (0, ASSIGNED | {1})
+    assert (node.run_pass(moving), node.has()) == (0, ASSIGNED | {1})
+    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+
+
+def test_the_destination_needs_the_source_too_and_catches_up_a_second_time(node):
+    moving = RING.with_moves({0: Move(3, OWN)})
+    node.run_pass(moving)
+    node.clock.advance(RING_KNOWN_S)
+    node.peers.answers[3] = silent
+    assert node.run_pass(moving) and 0 not in node.has()
+    node.peers.answers.clear()
+    assert (node.run_pass(moving), node.has()) == (1, ASSIGNED)
+    node.peers.asked.clear()
+    assert (node.run_pass(moving), node.peers.asked) == (1, [])
+    node.clock.advance(RING_KNOWN_S)
+    assert (node.run_pass(moving), sorted(node.peers.asked)) == (0, [(1, (0,)), (2, (0,)), (3, (0,))])
+    assert node.catching_up.lacking("d1", moving, OWN) is None
