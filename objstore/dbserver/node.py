@@ -26,7 +26,6 @@ from objstore.http.dispatch import BackendApp, Handler
 from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.ring.lookup import primary_ids
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import leases
 from objstore.runtime.clock import Clock
@@ -125,10 +124,10 @@ class DatabaseNode:
         return answer
 
     def _primaries(self, path: BackendPath) -> dict[str, str]:
-        ring = self.ring.find()
-        if ring is None or path.account is None:
+        if path.account is None:
             return {}
-        return naming(primary_ids(ring.rows, ring.partition(self.secrets.digest(path.account, path.container))))
+        named = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
+        return naming(named) if named else {}
 
     def _leasing(self, method: str, handler: Handler) -> Handler:
         """What wire/lease.py promises to those that name themselves."""

@@ -20,6 +20,7 @@ from objstore.http.environ import Environ
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.proxy.info import Infos
+from objstore.proxy.seats import seats_of
 from objstore.proxy.services import Services
 from objstore.runtime import green
 from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
@@ -133,11 +134,12 @@ class ClaimedNames:
         container = _place(bucket)
         ring = self._services.rings.container.current
         partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
-        nodes = ring.primaries(partition)
+        nodes = ring.members(partition)
         path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&prefix={quoted(bucket)}/"
         answers = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
         usable = [reply for reply in answers if reply.is_success or reply.status == 404]
-        if not usable or (is_majority and 2 * len(usable) <= len(nodes)):
+        answered = {reply.node.index or 0 for reply in usable}
+        if not usable or (is_majority and not seats_of(nodes).is_majority(answered)):
             raise _TooFew(f"{len(usable)} of {len(nodes)} servers know who has the bucket {bucket!r}")
         rows = {
             row["name"]: row["last_modified"] for reply in usable if reply.is_success for row in json.loads(reply.body)

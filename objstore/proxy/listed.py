@@ -14,7 +14,7 @@ from objstore.core.headers import title
 from objstore.http.client import PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
-from objstore.proxy.quorum import is_done, majority
+from objstore.proxy.quorum import is_done
 from objstore.proxy.services import Place, Services
 from objstore.proxy.targets import Headers
 from objstore.proxy.write import WriteReply
@@ -65,7 +65,7 @@ def is_brought(
     stored: who has done the write. They are asked first: another one may be frozen, and hold it up for node_timeout.
     headers: of the write.
     etag: of the body that it had: a server that has the object no more must not take the empty one for it."""
-    targets = targets_of(rows.primaries, rows.partition, use_replication=use_replication)
+    targets = targets_of(rows.members, rows.partition, use_replication=use_replication)
     own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
     again = BackendRequest(method, place.path, [*headers, (title(AGAIN), "yes"), *own])
     for pause_s in _PAUSES_S:
@@ -86,11 +86,12 @@ def is_brought(
 def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
     """Whether these are all servers of the database, or enough of those that count."""
     places = {(target.address, target.device) for target in taken}
-    votes = sum(
-        (node.address, node.name) in places or (node.replication_address, node.name) in places
-        for node in services.row_voters(rows)
-    )
-    return len(taken) >= len(rows.primaries) or votes >= majority(len(rows.primaries))
+    stored = [
+        node
+        for node in rows.members
+        if (node.address, node.name) in places or (node.replication_address, node.name) in places
+    ]
+    return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
 
 
 def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:

@@ -102,6 +102,7 @@ class Changes:
         if not (done or unanswered):
             return True
         holders = {reply.device for reply in done_by(written, method)}
+        holders |= {reply.device for reply in written.shared_votes if is_done(method, reply.status)}
         holders |= {node.id for node in unanswered if node.index is not None}
         handoffs = {reply.device for reply in done if not reply.is_primary}
         handoffs |= {node.id for node in unanswered if node.index is None}
@@ -194,7 +195,7 @@ def _row_headers(ring: Ring, partition: int, servers: tuple[Node | None, ...], r
     """The container servers that each of these tells of its row. The same for many objects of a container."""
     return [
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
-        for nodes in deal(ring.primaries(partition), servers)
+        for nodes in deal(ring.members(partition), servers)
     ]
 
 

@@ -242,7 +242,7 @@ class DatabaseReplicator:
         if agreements is None:
             agreements = self._agreements[device] = Agreements(self.clock.monotonic, life_s=self._life_s())
             if self.memory is not None:
-                agreements.load(self._memory_of(self.memory, device), ring.primaries)
+                agreements.load(self._memory_of(self.memory, device), ring.members)
         return agreements
 
     def _memory_of(self, directory: Path, device: str) -> Path:
@@ -381,7 +381,7 @@ class DatabaseReplicator:
         partition = ring.partition(bytes.fromhex(location.hash))
         here = local_devices(ring, self.addresses, self.port).get(location.device)
         is_home = here is not None and partition == int(location.partition) and _is_home(ring, partition, here.id)
-        others = [node for node in ring.primaries(partition) if not is_home or here is None or node.id != here.id]
+        others = [node for node in ring.members(partition) if not is_home or here is None or node.id != here.id]
         is_over = self._is_over(database, state, before)
         stand_ins = _others(ring.handoffs(partition), here) if is_home and not is_over else iter(())
         fates = []
@@ -439,7 +439,7 @@ class DatabaseReplicator:
 def _is_home(ring: Ring, partition: int, device_id: int) -> bool:
     if partition >= ring.partition_count:
         return False
-    return any(node.id == device_id for node in ring.primaries(partition))
+    return any(node.id == device_id for node in ring.members(partition))
 
 
 def _others(nodes: Iterator[Node], here: Device | None) -> Iterator[Node]:
