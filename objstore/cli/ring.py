@@ -21,6 +21,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.client import HolderClient
 from objstore.cluster.holder import Holder
 from objstore.cluster.node_state import ClusterFacts, NodeFact, differing
+from objstore.cluster.steps import RELEASING
 from objstore.ring.reload import CHECK_INTERVAL_S
 
 EXAMPLE = """\
@@ -84,7 +85,7 @@ def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
         terminal.say(f"note: {note}")
     if found["steps"]:
         terminal.say(f"steps: {found['steps']}")
-    elif any(fact["draining"] for fact in facts):
+    if any(fact["draining"] for fact in facts) and (not found["steps"] or found["steps"].startswith(RELEASING)):
         terminal.say(_next_step(where, facts))
 
 
@@ -124,7 +125,7 @@ def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
     """Nobody is asked about a step that moves nothing."""
     with change_of(ChangeRequest("continue"), arguments, terminal) as change:
         plan = change.plan().plan
-        if plan.refusals or plan.moves:
+        if plan.refusals or plan.moves or plan.released:
             return carry_out(change, arguments, terminal)
     if arguments.json:
         terminal.say(json.dumps({"applied": False, "plan": plan.to_json()}, indent=2))

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import TypeVar
 
 from objstore.cluster import certificate, token
 from objstore.cluster import members as members_file
@@ -55,6 +56,7 @@ from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import shown
 
+T = TypeVar("T")
 _TICKS_PER_MS = 100
 _DISK_CALLS = 2
 """At the same time; the agent has a few threads more than that (cli/agent.py)."""
@@ -136,6 +138,7 @@ class Agent:
             self._steps.text,
             lambda: keys.current,
             self._voteless,
+            self._unavailable,
         )
         self._succession = Succession(directory.etc, membership, self._holder, self._installed, calls, fs)
         self._changing = threading.Lock()
@@ -302,7 +305,7 @@ class Agent:
         members = self.membership.members
         stamp = self._keys.current.stamp
         rings, settled, voteless = self._installed.state(), self._settled(), self._voteless()
-        state = NodeState(members.stamp, members.holder, rings, settled, stamp, voteless)
+        state = NodeState(members.stamp, members.holder, rings, settled, stamp, voteless, self._unavailable())
         return json.dumps(state.to_json()).encode()
 
     def facts(self, _: bytes) -> bytes:
@@ -386,14 +389,21 @@ class Agent:
             self._settling.release()
 
     def _voteless(self) -> int:
-        """As _settled, of partitions that this node's drives have no vote for."""
+        """Partitions that this node's drives have no vote for."""
+        return self._of_drives(self._votes_here.count, 0)
+
+    def _unavailable(self) -> tuple[str, ...]:
+        return self._of_drives(self._votes_here.unavailable, ())
+
+    def _of_drives(self, look: Callable[[str], T], unknown: T) -> T:
+        """As _settled: look(name of this node), or `unknown` while an earlier look hangs."""
         me = self.membership.me
         if me is None or not self._settling.acquire(blocking=False):
-            return 0
+            return unknown
         try:
-            return self._votes_here.count(me.name)
+            return look(me.name)
         except (DomainError, ConfigError, OSError):
-            return 0  # Status says what is wrong with these files.
+            return unknown  # Status says what is wrong with these files.
         finally:
             self._settling.release()
 

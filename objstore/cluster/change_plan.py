@@ -81,12 +81,14 @@ class RingMoves:
 
 @dataclass(frozen=True, slots=True)
 class ChangePlan:
-    """version: of the rings it was made for; apply with this one."""
+    """version: of the rings it was made for; apply with this one. released: old replicas of earlier steps that leave
+    their quorums, without evidence that the new ones are in sync."""
 
     version: int
     rings: tuple[RingMoves, ...]
     refusals: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    released: int = 0
 
     @property
     def moves(self) -> int:
@@ -137,6 +139,7 @@ def _plan(value: Any) -> ChangePlan:
         tuple(_ring(each) for each in value["rings"]),
         tuple(_text(each) for each in value["refusals"]),
         tuple(_text(each) for each in value["notes"]),
+        _count(value.get("released", 0)),
     )
 
 

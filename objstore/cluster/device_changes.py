@@ -145,7 +145,12 @@ def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[
         )
     for device in found:
         builder.replace_device(device.id, change.by, now_s=now_s)
-    return []
+    if change.is_lost:
+        return []
+    return [
+        f"{name}/{change.drive} leaves its quorums at once, so its partitions have one replica fewer until {change.by} "
+        f"is filled; to keep all of them, add {change.by} and drain {change.drive} instead"
+    ]
 
 
 def _remove(

@@ -91,14 +91,16 @@ class Distribution:
         steps: Callable[[ClusterFacts, frozenset[Address]], str] = lambda facts, known: "",
         key: Callable[[], ClusterKey] | None = None,
         voteless: Callable[[], int] = lambda: 0,
+        unavailable: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
         """settled: at which version of the rings this node is (settled.py). steps: what the next one waits for.
         key: of the cluster, as every node should have it; None brings nobody any. voteless: partitions that this node
-        has no vote for."""
+        has no vote for. unavailable: its drives that are missing or not mounted."""
         self._membership = membership
         self._holder = holder
         self._settled = settled
         self._voteless = voteless
+        self._unavailable = unavailable
         self._installed = installed
         self._calls = calls
         self._at_once = at_once
@@ -166,12 +168,14 @@ class Distribution:
 
     def _fact(self, node: Member) -> NodeFact:
         if node.id == self._membership.node_id:
-            settled, voteless = self._settled(), self._voteless()
-            return NodeFact(node.name, node.ip, 0.0, self._installed.state(), settled=settled, voteless=voteless)
+            of_drives = self._settled(), self._voteless(), self._unavailable()
+            return NodeFact(node.name, node.ip, 0.0, self._installed.state(), "", *of_drives)
         reply = self._replies.get(node.id, _NodeReply())
         state = reply.state or NodeState((0, 0), "", RingState(0, {}))
         age_s = None if reply.at_s is None else max(0.0, self._monotonic() - reply.at_s)
-        return NodeFact(node.name, node.ip, age_s, state.rings, reply.problem, state.settled, state.voteless)
+        return NodeFact(
+            node.name, node.ip, age_s, state.rings, reply.problem, state.settled, state.voteless, state.unavailable
+        )
 
     def _visits(self, group: Sequence[Member], sent: _Sent, came: dict[str, _NodeReply]) -> Callable[[], None]:
         """For a thread of its own: one node after the other, what they say goes into `came`; raises nothing."""

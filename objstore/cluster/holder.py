@@ -4,13 +4,16 @@ Changes are compare-and-swap: who applies one says for which version it was plan
 of cluster/ring_store.py, what a change means that of cluster/placement.py; here are the lock, the version and the
 refusals. The lock is the directory's .lock, which objstore-ring-builder takes too.
 
+A ring lists the replicas that its step moves, whose old copies stay in their quorums (ring/moves.py). They leave with
+the next step, or with end_moves() after the last one; other changes keep them.
+
 By hand everything may still be done: builders that somebody has changed are taken over at the next look, under a new
 version; a ring that no builder here has made is reported and never overwritten.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -24,6 +27,7 @@ from objstore.cluster.ring_manifest import Manifest, RingSet
 from objstore.cluster.ring_store import RingStore
 from objstore.core.errors import DomainError
 from objstore.ring.builder import RingBuilder
+from objstore.ring.model import Move
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.fs import Fs
 
@@ -31,6 +35,10 @@ LOCK_TIMEOUT_S = 15.0
 MIN_PART_HOURS = 1
 _TICKS_PER_S = 100_000
 _HOUR_S = 3600
+_RELEASED = (
+    "{count} old replicas of the last step leave their quorums; a partition whose new replica is not in sync yet then "
+    "needs all its other replicas (objstore status lists such drives)"
+)
 
 
 class VersionConflict(DomainError):
@@ -62,19 +70,23 @@ class Planner(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Snapshot:
-    """What a plan starts from. foreign: sentences about rings no builder here has made; there are no builders then."""
+    """What a plan starts from. foreign: sentences about rings no builder here has made; there are no builders then.
+    moves: of each ring that has a builder."""
 
     manifest: Manifest
     foreign: list[str]
     builders: Mapping[str, RingBuilder]
+    moves: Mapping[str, Mapping[int, Move]]
 
 
 @dataclass(frozen=True, slots=True)
 class _Decision:
-    """What a change comes to: a plan, and the builders it leaves behind by ring name."""
+    """What a change comes to: a plan, and the builders it leaves behind by ring name. arrived: the rings whose earlier
+    moves end with it."""
 
     plan: ChangePlan
     builders: Mapping[str, RingBuilder]
+    arrived: Collection[str]
 
 
 class Holder:
@@ -131,8 +143,7 @@ class Holder:
             raise ChangeRefused(*decision.plan.refusals)
         with self._opened() as manifest:
             _check_version(manifest, expected_version)
-            has_more = decision.plan.step_count > 1
-            return self._done(self._store.install(decision.builders, manifest, has_more=has_more))
+            return self._install(decision, manifest)
 
     def following(self) -> Manifest:
         """The manifest, which says whether the change that was asked for last has further steps."""
@@ -153,11 +164,20 @@ class Holder:
         with self._opened() as manifest:
             _check_version(manifest, expected_version)
             if moves:
-                has_more = decision.plan.step_count > 1
-                self._done(self._store.install(decision.builders, manifest, has_more=has_more))
+                self._install(decision, manifest)
             else:
                 self._mark(replace(manifest, has_more=False))
         return moves
+
+    def end_moves(self, expected_version: int) -> bool:
+        """Take the old replicas out of their quorums, because every moved replica is in sync at its destination.
+        Returns False, and changes nothing, while there is a foreign ring. Raises VersionConflict."""
+        with self._opened() as manifest:
+            _check_version(manifest, expected_version)
+            if self._foreign(manifest):
+                return False
+            self._done(self._store.install({}, manifest, has_more=manifest.has_more, arrived=self._store.ring_names()))
+        return True
 
     def foresee(self, expected_version: int) -> None:
         """Raises what go_on() would; nothing is changed."""
@@ -205,6 +225,10 @@ class Holder:
         self._store.mark(manifest)
         self._manifest, self._seen = manifest, self._store.signatures()
 
+    def _install(self, decision: _Decision, manifest: Manifest) -> RingSet:
+        has_more = decision.plan.step_count > 1
+        return self._done(self._store.install(decision.builders, manifest, has_more=has_more, arrived=decision.arrived))
+
     def _done(self, manifest: Manifest) -> RingSet:
         self._manifest, self._seen = manifest, self._store.signatures()
         return self._store.ring_set(manifest)
@@ -221,27 +245,40 @@ class Holder:
         with self._opened() as manifest:
             foreign = self._foreign(manifest)
             names = [] if foreign else self._store.builder_names()
-            return _Snapshot(manifest, foreign, {name: self._store.builder(name) for name in names})
+            builders = {name: self._store.builder(name) for name in names}
+            return _Snapshot(manifest, foreign, builders, {name: self._store.moves(name) for name in names})
 
-    def _decide(self, change: Change, snapshot: _Snapshot, usage: Usage) -> _Decision:
+    def _decide(self, change: Change, snapshot: _Snapshot, usage: Usage, *, has_arrived: bool = False) -> _Decision:
+        """has_arrived: every node has reported that the earlier moves are complete."""
         refusals, builders = list(snapshot.foreign), snapshot.builders
         concerned = [name for name, builder in builders.items() if is_concerned(name, builder, change)]
         if not concerned and not refusals:
             refusals = [unknown(change, builders)]
         placed: dict[str, Placed] = {}
+        arrived, now_s = [], self._now_s()
         for name in concerned:
+            builder, moves = builders[name], snapshot.moves[name]
+            if has_arrived or (isinstance(change, Continue) and not builder.seconds_until_moves(now_s)):
+                arrived.append(name)
+            elif moves and not isinstance(change, Continue):
+                # A partition has one move at a time, however long ago this one began.
+                builder.hold(moves, now_s)
             try:
-                placed[name] = place(name, builders[name], change, self._now_s(), usage)
+                placed[name] = place(name, builder, change, now_s, usage)
             except ChangeRefused as error:
                 refusals += error.reasons
         notes = dict.fromkeys(note for each in placed.values() for note in each.notes)
+        released = 0 if has_arrived else sum(len(snapshot.moves[name]) for name in arrived)
+        if released:
+            notes[_RELEASED.format(count=released)] = None
         plan = ChangePlan(
             snapshot.manifest.version,
             tuple(each.moves for each in placed.values()),
             tuple(dict.fromkeys(refusals)),
             tuple(notes),
+            released,
         )
-        return _Decision(plan, {name: each.builder for name, each in placed.items()})
+        return _Decision(plan, {name: each.builder for name, each in placed.items()}, arrived)
 
     def _next_step(self, expected_version: int) -> _Decision:
         """What follows by itself now. Raises VersionConflict, ChangeRefused."""
@@ -253,7 +290,7 @@ class Holder:
         for builder in snapshot.builders.values():
             if builder.waiting_count(self._now_s()):
                 builder.pretend_min_part_hours_passed()
-        decision = self._decide(Continue(), snapshot, Usage())
+        decision = self._decide(Continue(), snapshot, Usage(), has_arrived=True)
         if decision.plan.refusals:
             raise ChangeRefused(*decision.plan.refusals)
         return decision

@@ -6,6 +6,11 @@ A process under `objstore up` (cli/steps.py) goes on, `objstore ring status` onl
 
 from __future__ import annotations
 
+import socket
+from dataclasses import replace
+from functools import partial
+
+from objstore.cluster.changes import NodeAddress
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.distribution import AtOnce
 from objstore.cluster.foreign_nodes import ForeignNodes
@@ -17,9 +22,14 @@ from objstore.cluster.ring_manifest import read_manifest
 from objstore.cluster.servers import glance
 from objstore.cluster.settled import Settlement
 from objstore.cluster.steps import Steps
+from objstore.cluster.voteless import VotelessHere
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import Address
+
+_LOOK_S = 2.0
 
 
 class LocalSteps:
@@ -29,6 +39,7 @@ class LocalSteps:
         self, directory: ClusterDirectory, at_once: AtOnce, fs: Fs | None = None, clock: Clock | None = None
     ) -> None:
         self._directory = directory
+        self._at_once = at_once
         self._fs = fs or Fs()
         self._clock = clock or SystemClock()
         self._holder = Holder(directory.etc, self._fs, self._clock)
@@ -40,12 +51,39 @@ class LocalSteps:
 
     def text(self) -> str:
         """What the next step waits for, in words for people; "" when there is none."""
-        return self._steps.foreseen(*self._facts()) if self._is_wanted() else ""
+        if not self._is_wanted():
+            return ""
+        facts, known = self._facts()
+        return self._steps.foreseen(self._with_outages(facts), known)
+
+    def _with_outages(self, facts: ClusterFacts) -> ClusterFacts:
+        """Adds what agents would report: nodes that do not respond, and drives that are missing."""
+        addresses = of_servers(glance(self._directory))
+        found = self._at_once({name: partial(self._outage, node) for name, node in addresses.items()}, _LOOK_S)
+        # Where no node is up, the cluster is stopped, which the caller reports.
+        is_running = any(is_up for is_up, _ in found.values())
+        nodes = []
+        for node in facts.nodes:
+            is_up, drives = found.get(node.name, (True, ()))
+            nodes.append(replace(node, age_s=None if is_running and not is_up else 0.0, unavailable=drives))
+        return replace(facts, nodes=tuple(nodes))
+
+    def _outage(self, node: NodeAddress) -> tuple[bool, tuple[str, ...]]:
+        """(whether the node's object server accepts connections, its unavailable drives)."""
+        try:
+            drives = VotelessHere(self._directory, self._clock).unavailable(node.name)
+        except (DomainError, ConfigError, OSError):
+            drives = ()
+        try:
+            socket.create_connection((node.ip, node.port("object")), _LOOK_S).close()
+        except OSError:
+            return False, drives
+        return True, drives
 
     def _is_wanted(self) -> bool:
         """Mostly nothing is to follow, and this is all that is read."""
         manifest = read_manifest(self._directory.etc, self._fs)
-        return manifest is not None and manifest.has_more
+        return manifest is not None and (manifest.has_more or manifest.is_moving)
 
     def _facts(self) -> tuple[ClusterFacts, frozenset[Address]]:
         """(what nodes here say of themselves, the addresses of their servers)."""

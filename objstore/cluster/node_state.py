@@ -16,12 +16,15 @@ from objstore.cluster.members import NODES_MAX, Stamp
 from objstore.cluster.ring_install import RingState, state_of
 from objstore.cluster.strict_json import BadFields, Fields
 
+_DRIVE_NAME_MAX = 255
+
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
     """Of a node, by itself. holder: whom it takes for the holder in its term. settled: version of the rings by which
     everything is in its place, as far as the node can tell (settled.py). key: of the cluster's key there. voteless:
-    partitions that its drives have no vote for yet (voteless.py)."""
+    partitions that its drives have no vote for yet (voteless.py). unavailable: its drives that are missing or not
+    mounted."""
 
     members: Stamp
     holder: str
@@ -29,6 +32,7 @@ class NodeState:
     settled: int = 0
     key: KeyStamp = OLDEST
     voteless: int = 0
+    unavailable: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Any: what JSON has."""
@@ -39,13 +43,14 @@ class NodeState:
             "settled": self.settled,
             "key": list(self.key),
             "voteless": self.voteless,
+            "unavailable": list(self.unavailable),
         }
 
 
 @dataclass(frozen=True, slots=True)
 class NodeFact:
     """A node, by the holder. age_s: since it answered, None when it never has. problem: why it has not what it should
-    have, "" when it has. settled, voteless: as it said last."""
+    have, "" when it has. settled, voteless, unavailable: as it said last."""
 
     name: str
     ip: str
@@ -54,6 +59,7 @@ class NodeFact:
     problem: str = ""
     settled: int = 0
     voteless: int = 0
+    unavailable: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Any: what JSON has."""
@@ -65,6 +71,7 @@ class NodeFact:
             "problem": self.problem,
             "settled": self.settled,
             "voteless": self.voteless,
+            "unavailable": list(self.unavailable),
         }
 
 
@@ -128,7 +135,9 @@ def node_state_of(fields: Fields) -> NodeState:
         case [int() as term, int() as version]:
             rings = state_of(fields.object("rings"))
             holder, settled, voteless = fields.text("holder", 16), _said(fields, "settled"), _said(fields, "voteless")
-            return NodeState((term, version), holder, rings, settled, _key_stamp(fields), voteless)
+            return NodeState(
+                (term, version), holder, rings, settled, _key_stamp(fields), voteless, _unavailable(fields)
+            )
     raise BadFields("state: members: expected a term and a version")
 
 
@@ -182,7 +191,16 @@ def _node_fact(fields: Fields) -> NodeFact:
         fields.text("problem", 4096),
         _said(fields, "settled"),
         _said(fields, "voteless"),
+        _unavailable(fields),
     )
+
+
+def _unavailable(fields: Fields) -> tuple[str, ...]:
+    """Empty for a node of an older release, which does not report them."""
+    names = fields.plain().get("unavailable", [])
+    if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
+        raise BadFields("unavailable: expected a list of drive names")
+    return tuple(name[:_DRIVE_NAME_MAX] for name in names)
 
 
 def _key_stamp(fields: Fields) -> KeyStamp:

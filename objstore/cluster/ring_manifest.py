@@ -1,12 +1,12 @@
 """DIR/etc/rings.json: which rings belong together, by version and digest; and a set of rings on its way to a node.
 
     {"version": 7, "rings": {"object.ring.gz": "<sha256>"}, "builders": {"object.builder": "<sha256>"},
-     "has_more": true, "is_paused": true}
+     "has_more": true, "is_paused": true, "is_moving": true}
 
 version counts the changes of all rings together: it only ever grows, and a node never takes an older set for a newer
 one. The file is written last, so that rings it names are there. The rest only on the node that holds the builders:
 their digests; has_more, while a change that was asked for has further steps; is_paused, while none of those follows by
-itself.
+itself; is_moving, while a ring lists moving replicas (ring/moves.py).
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ RING_SUFFIX = ".ring.gz"
 BUILDER_SUFFIX = ".builder"
 VERSION_MAX = (1 << 62) - 1
 _MAX_BYTES = 1 << 20
+_FLAGS = ("has_more", "is_paused", "is_moving")
 _RING_NAME = re.compile(r"(account|container|object|object-[1-9][0-9]{0,8})\.ring\.gz")
 _BUILDER_NAME = re.compile(r"(account|container|object|object-[1-9][0-9]{0,8})\.builder")
 _DIGEST = re.compile(r"[0-9a-f]{64}")
@@ -38,13 +39,14 @@ class InvalidManifest(DomainError):
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """rings, builders: file name → SHA-256 in hex. has_more, is_paused: see above."""
+    """rings, builders: file name → SHA-256 in hex. has_more, is_paused, is_moving: see above."""
 
     version: int = 0
     rings: Mapping[str, str] = field(default_factory=dict)
     builders: Mapping[str, str] = field(default_factory=dict)
     has_more: bool = False
     is_paused: bool = False
+    is_moving: bool = False
 
     def to_bytes(self) -> bytes:
         value: dict[str, object] = {
@@ -52,7 +54,7 @@ class Manifest:
             "rings": dict(self.rings),
             "builders": dict(self.builders),
         }
-        value |= {name: True for name in ("has_more", "is_paused") if getattr(self, name)}
+        value |= {name: True for name in _FLAGS if getattr(self, name)}
         return json.dumps(value, indent=1, sort_keys=True).encode() + b"\n"
 
 
@@ -81,7 +83,7 @@ def parsed_manifest(data: bytes, where: str) -> Manifest:
         raise InvalidManifest(f"{where}: version is {version!r:.60}: expected 0 or more")
     rings = _digests(value.get("rings"), _RING_NAME, f"{where}: rings")
     builders = _digests(value.get("builders", {}), _BUILDER_NAME, f"{where}: builders")
-    return Manifest(version, rings, builders, value.get("has_more") is True, value.get("is_paused") is True)
+    return Manifest(version, rings, builders, *(value.get(name) is True for name in _FLAGS))
 
 
 def read_manifest(etc: Path, fs: Fs) -> Manifest | None:

@@ -13,7 +13,7 @@ is in place belongs to the builder beside it. Used by cluster/holder.py, under i
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,10 +28,11 @@ from objstore.cluster.ring_manifest import (
     is_ring_name,
     read_manifest,
 )
-from objstore.ring.builder import RingBuilder
+from objstore.ring.builder import TWO_BYTE_IDS, RingBuilder
 from objstore.ring.builder_file import load_builder, save_builder
-from objstore.ring.fileformat import load, save
-from objstore.ring.model import Device, Ring
+from objstore.ring.fileformat import RingFileError, load, save
+from objstore.ring.model import Device, Move, Ring
+from objstore.ring.moves import moves_between
 from objstore.runtime.fs import Fs
 
 _NEXT = ".rings.next"
@@ -67,6 +68,17 @@ class RingStore:
     def ring(self, name: str) -> Ring:
         """Raises RingFileError."""
         return load(self.ring_path(name))
+
+    def moves(self, name: str) -> Mapping[int, Move]:
+        """The moving replicas of a ring; none where it cannot be read."""
+        ring = self._usable_ring(name)
+        return {} if ring is None else ring.moves
+
+    def _usable_ring(self, name: str) -> Ring | None:
+        try:
+            return self.ring(name)
+        except RingFileError:
+            return None
 
     def signatures(self) -> tuple[object, ...]:
         """Changes whenever a file does."""
@@ -130,14 +142,35 @@ class RingStore:
             return found
         return self.install(missing, present)
 
-    def install(self, builders: Mapping[str, RingBuilder], manifest: Manifest, *, has_more: bool = False) -> Manifest:
-        """Write builders, their rings, and the manifest that follows this one: all or none of it. Returns that.
-        has_more: there are further steps of what was asked for."""
+    def install(
+        self,
+        builders: Mapping[str, RingBuilder],
+        manifest: Manifest,
+        *,
+        has_more: bool = False,
+        arrived: Collection[str] = (),
+    ) -> Manifest:
+        """Write builders, their rings, and the manifest that follows this one: all or none of it. Returns that. Each
+        ring lists the replicas that it moves, and those that were still moving.
+
+        has_more: there are further steps of what was asked for.
+        arrived: names of the rings whose earlier moves are complete; these rings need no builder."""
         draft = self.etc / _NEXT
         self._remove(draft)
         self._fs.make_directories(str(draft))
-        for name, builder in builders.items():
-            self._write(draft, name, builder)
+        is_moving = False
+        for name in sorted({*builders, *self.ring_names()}):
+            ring = before = self._usable_ring(name)
+            if name in builders:
+                save_builder(builders[name], draft / f"{name}{BUILDER_SUFFIX}", self._fs)
+                ring = builders[name].to_ring()
+            if ring is None:
+                continue
+            if before is not None:
+                ring = ring.with_moves(moves_between(before, ring, {} if name in arrived else before.moves))
+            if name in builders or (before is not None and ring.moves != before.moves):
+                self._write(draft, name, ring)
+            is_moving = is_moving or bool(ring.moves)
         written = {path.name: digest_of(path.read_bytes()) for path in draft.iterdir()}
         rings = {name: digest for name, digest in written.items() if is_ring_name(name)}
         made = {name: digest for name, digest in written.items() if name not in rings}
@@ -147,6 +180,7 @@ class RingStore:
             rings={**manifest.rings, **rings},
             builders={**manifest.builders, **made},
             has_more=has_more,
+            is_moving=is_moving,
         )
         self._fs.replace_file(str(draft / FILE_NAME), new.to_bytes(), FILE_MODE)
         # From this rename on it is decided.
@@ -190,12 +224,11 @@ class RingStore:
         names = [name for name in self.builder_names() if not self.ring_path(name).exists()]
         return {name: builder for name in names if (builder := self.builder(name)).rows is not None}
 
-    def _write(self, directory: Path, name: str, builder: RingBuilder) -> None:
-        save_builder(builder, directory / f"{name}{BUILDER_SUFFIX}", self._fs)
+    def _write(self, directory: Path, name: str, ring: Ring) -> None:
         # The oldest format that can hold the ring, so that every release reads it.
-        format_version, id_bytes = (1, 2) if builder.id_bytes == 2 else (2, builder.id_bytes)
+        format_version, id_bytes = (1, 2) if len(ring.devices) <= TWO_BYTE_IDS else (2, 4)
         path = directory / f"{name}{RING_SUFFIX}"
-        save(builder.to_ring(), path, format_version, id_bytes=id_bytes, fs=self._fs)
+        save(ring, path, format_version, id_bytes=id_bytes, fs=self._fs)
 
     def _move_into_place(self) -> None:
         # Decided, before the first file that was in place is gone.

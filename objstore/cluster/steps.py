@@ -9,6 +9,9 @@ Drives in the rings of which nobody here can tell (nodes of Swift, say) cannot s
 that they have other rings (foreign_nodes.py) it waits; else, for them, the rule is the one that operators of such
 clusters go by: min_part_hours, an hour at least, besides what the others say.
 Only steps of what was asked for follow: rings or builders changed by hand since then end it.
+
+The old replicas of a step stay in their quorums until the same evidence is there (ring/moves.py). The next step
+releases them; where none follows, or steps are paused, a ring that changes nothing else does.
 """
 
 from __future__ import annotations
@@ -26,6 +29,10 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.listen import Address, shown
 
 NAMED_MAX = 5
+RELEASING = "the old replicas leave the quorum"
+"""How the text begins when only that remains, and no further step follows by itself."""
+SILENT_S = 30.0
+"""A node that has not responded for this long, several rounds of the holder, is reported as unavailable."""
 _log = logging.getLogger("objstore.steps")
 
 
@@ -43,30 +50,35 @@ class Steps:
     def text(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
         """What the next step waits for, in words for people; "" when there is none."""
         manifest = self._holder.following()
-        if not manifest.has_more:
-            return ""
-        if manifest.is_paused:
-            return "paused: to have the next step follow: objstore ring resume DIR"
-        version, reason = self._refused
-        if version == manifest.version:
-            return f"stopped: {reason}; by hand: objstore ring continue DIR"
+        if self._is_step_due(manifest):
+            return self._waiting_text("the next step follows", manifest, facts, known)
+        texts = []
+        if manifest.has_more and manifest.is_paused:
+            texts.append("paused: to have the next step follow: objstore ring resume DIR")
+        elif manifest.has_more:
+            texts.append(f"stopped: {self._refused[1]}; by hand: objstore ring continue DIR")
+        if manifest.is_moving:
+            texts.append(self._waiting_text(RELEASING, manifest, facts, known))
+        return "; ".join(texts)
+
+    def _waiting_text(self, subject: str, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
         behind = [f"{shown(each)} (has other rings)" for each in self._foreign.behind(known, manifest.version)]
         waiting = [*_waiting_for(facts, manifest.version), *behind]
         if waiting:
-            return f"the next step follows when everything is in its place; not yet: {_named(waiting)}"
+            return f"{subject} when everything is in its place; not yet: {_named(waiting)}{_cause(facts)}"
         wait_s = self._wait_s(known, manifest.version)
         if wait_s > 0:
             foreign = _named(list(map(shown, self._foreign.among(known, manifest.version))))
             return (
-                f"the next step follows in {-(-wait_s // 60):.0f} min, when min_part_hours have passed, an hour at "
+                f"{subject} in {-(-wait_s // 60):.0f} min, when min_part_hours have passed, an hour at "
                 f"least: nobody can tell whether everything is in its place at {foreign} (no member)"
             )
-        return "the next step follows now"
+        return f"{subject} now"
 
     def foreseen(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
         """As text(), by somebody who does not go on: whether the step that may follow would be refused is found out."""
         manifest = self._holder.following()
-        if self._may_follow(manifest, facts, known):
+        if self._is_step_due(manifest) and self._has_arrived(manifest, facts, known):
             try:
                 self._holder.foresee(manifest.version)
             except ChangeRefused as error:
@@ -76,22 +88,39 @@ class Steps:
     def go_on(self, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
         """Do the next step if it may follow; whether the rings have changed. facts: of a round that has just ended."""
         manifest = self._holder.following()
-        if not self._may_follow(manifest, facts, known):
+        is_due = self._is_step_due(manifest)
+        if not (is_due or manifest.is_moving) or not self._has_arrived(manifest, facts, known):
             return False
+        try:
+            if is_due and self._step(manifest):
+                return True
+            if not manifest.is_moving or not self._holder.end_moves(manifest.version):
+                return False
+        except VersionConflict:  # Somebody has just changed something: look again with the next round.
+            return False
+        if self._refused[0] == manifest.version:
+            self._refused = manifest.version + 1, self._refused[1]  # The same step would be refused again.
+        _log.info("every moved replica is in sync: the old replicas leave their quorums")
+        return True
+
+    def _step(self, manifest: Manifest) -> bool:
+        """Whether the rings have changed. Raises VersionConflict."""
         try:
             moves = self._holder.go_on(manifest.version)
         except ChangeRefused as error:
             self._refused = manifest.version, str(error)
             _log.warning("no further step of the change: %s", error)
             return False
-        except VersionConflict:  # Somebody has just changed something: look again with the next round.
-            return False
         _log.info("everything is in its place: next step moves=%d", moves)
         return moves > 0
 
-    def _may_follow(self, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
+    def _is_step_due(self, manifest: Manifest) -> bool:
+        """Whether a further step follows once the last one is complete."""
+        return manifest.has_more and not manifest.is_paused and self._refused[0] != manifest.version
+
+    def _has_arrived(self, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
         version = manifest.version
-        if not manifest.has_more or manifest.is_paused or self._refused[0] == version or facts.version != version:
+        if facts.version != version:
             return False
         return not any(_waiting_for(facts, version)) and self._wait_s(known, version) <= 0
 
@@ -113,6 +142,13 @@ def _waiting_for(facts: ClusterFacts, version: int) -> Iterator[str]:
     for node in facts.nodes:
         if node.rings.version != version or node.settled != version or node.problem:
             yield node.name
+
+
+def _cause(facts: ClusterFacts) -> str:
+    """Names the nodes and drives that are down. One of them keeps the replicators of all its peers from finishing."""
+    down = [node.name for node in facts.nodes if node.age_s is None or node.age_s > SILENT_S]
+    down += [f"{node.name}/{drive}" for node in facts.nodes if node.name not in down for drive in node.unavailable]
+    return f"; unavailable: {_named(down)} (bring it back, or remove it with --lost)" if down else ""
 
 
 def _named(names: list[str]) -> str:

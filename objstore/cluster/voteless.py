@@ -1,21 +1,25 @@
 """How many partitions a node's drives have no vote for yet (runtime/votes.py), by what lies on them and the rings now.
 
+It also finds the node's drives that cannot be used at all.
+
 Only reads. A ring that was copied there a moment ago counts at once, whether or not the replicators know it.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.ring_manifest import RING_SUFFIX
 from objstore.cluster.servers import ServerFile, glance, recon_directories
+from objstore.core.errors import DeviceUnavailable
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
+from objstore.runtime.devices import Devices
 from objstore.runtime.votes import Votes
 
 
@@ -55,7 +59,9 @@ class Voteless:
     def _assigned_to(self, place: tuple[Path, str, int], ring: Ring) -> frozenset[str]:
         known = self._assigned.get(place)
         if known is None or known[0] is not ring:
-            known = self._assigned[place] = ring, frozenset(map(str, partitions_of(ring.rows, place[2])))
+            # A replica that is moving here is no loss of redundancy: its source is still in the quorum.
+            settled = (each for each in partitions_of(ring.rows, place[2]) if place[2] not in ring.moves.get(each, ()))
+            known = self._assigned[place] = ring, frozenset(map(str, settled))
         return known[1]
 
 
@@ -77,6 +83,21 @@ class VotelessHere:
         servers = [server for server in glance(self._directory) if server.node == node]
         rings = {swift_dir: self._rings_in(swift_dir) for swift_dir in {server.swift_dir for server in servers}}
         return self._voteless.by_drive(servers, rings).total()
+
+    def unavailable(self, node: str) -> tuple[str, ...]:
+        """Names of the node's drives that are in a ring but missing or not mounted. Raises as count() does."""
+        servers = [server for server in glance(self._directory) if server.node == node]
+        return tuple(sorted({name for server in servers for name in self._unavailable_to(server)}))
+
+    def _unavailable_to(self, server: ServerFile) -> Iterator[str]:
+        devices = Devices(server.devices, server.settings.mount_check)
+        for ring in self._rings_in(server.swift_dir).values():
+            for device in ring.devices:
+                if device is not None and (device.ip, device.port) == server.address:
+                    try:
+                        devices.path(device.device)
+                    except DeviceUnavailable:
+                        yield device.device
 
     def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:
         paths = sorted(swift_dir.glob(f"*{RING_SUFFIX}"))

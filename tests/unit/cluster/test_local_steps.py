@@ -95,8 +95,11 @@ def test_nothing_follows_while_a_nodes_replicators_have_not(local, changes):
 
 def test_paused_steps_wait(local):
     Holder(local.directory.etc).pause(True)
+    before = local.draining()
     local.settle()
-    assert not local.steps.go_on()
+    assert local.steps.go_on(), "the moves of the last step end"
+    local.settle()
+    assert not local.steps.go_on() and local.draining() == before
     assert local.steps.text().startswith("paused")
 
 

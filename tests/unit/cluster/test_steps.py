@@ -61,6 +61,10 @@ class Cluster:
     def rows(self):
         return {name: [list(row) for row in load(self.etc / f"{name}.ring.gz").rows] for name in RINGS}
 
+    def moves(self):
+        """How many old replicas are still in a quorum."""
+        return sum(len(load(self.etc / f"{name}.ring.gz").moves) for name in RINGS)
+
     def held(self, *numbers):
         """Partition replicas on nodes."""
         total = 0
@@ -83,6 +87,7 @@ def test_steps_follow_until_the_drained_nodes_are_empty_without_an_hour_passing(
         count += 1
         assert count < 10
     assert cluster.held(1, 2) == 0 and count >= 1
+    assert cluster.moves() == 0
     assert cluster.text() == "" and not read_manifest(cluster.etc, Fs()).has_more
     assert not cluster.go_on()
 
@@ -183,11 +188,15 @@ def test_without_anybodys_word_a_step_waits_for_an_hour_at_least(tmp_path, hours
 
 def test_paused_steps_wait_until_resumed_whatever_else_changes(cluster):
     cluster.holder.pause(True)
-    assert not cluster.go_on()
+    before = cluster.rows()
+    assert cluster.moves() and cluster.go_on()
+    assert (cluster.rows(), cluster.moves()) == (before, 0) and not cluster.go_on()
     assert "objstore ring resume" in cluster.text()
     again = Holder(cluster.etc, None, cluster.clock)
     again.apply(DrainNode(node(3)), again.version())
-    assert read_manifest(cluster.etc, Fs()).is_paused and not cluster.go_on()
+    before = cluster.rows()
+    cluster.go_on()
+    assert read_manifest(cluster.etc, Fs()).is_paused and not cluster.go_on() and cluster.rows() == before
     cluster.holder.pause(False)
     assert cluster.go_on()
 
@@ -196,16 +205,31 @@ def test_work_by_hand_ends_what_would_have_followed(cluster):
     path = str(cluster.etc / "object.builder")
     assert ring_builder([path, "set_weight", "d8", "50"]) == 0
     before = cluster.rows()
-    assert not cluster.go_on()
-    assert (cluster.text(), cluster.rows()) == ("", before)
+    assert cluster.text() == "the old replicas leave the quorum now"
+    assert cluster.go_on() and not cluster.go_on()
+    assert (cluster.text(), cluster.rows(), cluster.moves()) == ("", before, 0)
 
 
 def test_a_ring_that_came_by_hand_ends_it_as_well(cluster):
     before = (cluster.etc / "object.ring.gz").read_bytes()
-    (cluster.etc / "object.ring.gz").write_bytes((cluster.etc / "account.ring.gz").read_bytes())
+    foreign = (cluster.etc / "account.ring.gz").read_bytes()
+    (cluster.etc / "object.ring.gz").write_bytes(foreign)
     assert not cluster.go_on()
+    assert (cluster.etc / "object.ring.gz").read_bytes() == foreign
     (cluster.etc / "object.ring.gz").write_bytes(before)
-    assert not cluster.go_on()
+    rows = cluster.rows()
+    cluster.go_on()
+    assert not cluster.go_on() and (cluster.rows(), cluster.moves()) == (rows, 0)
+
+
+@pytest.mark.parametrize(
+    ("fact", "named"), [({"age_s": None}, "n3"), ({"age_s": 60.0}, "n3"), ({"unavailable": ("d2",)}, "n3/d2")], ids=str
+)
+def test_the_node_or_drive_that_holds_up_all_others_is_named(cluster, fact, named):
+    others = {"n3": {"settled": 0, **fact}, "n4": {"settled": 0}}
+    assert f"not yet: n3, n4; unavailable: {named} (bring it back" in cluster.text(**others)
+    facts = cluster.facts(**others)
+    assert cluster_facts_of(Fields(facts.to_json(), "facts")) == facts
 
 
 def test_a_change_of_one_step_has_nothing_that_follows(tmp_path):
