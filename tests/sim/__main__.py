@@ -73,7 +73,7 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
     """Every seed with each choice of faults; how many violations there are of which kind. What an interrupt leaves is
     counted too."""
     tally = Tally()
-    choices = [arguments.faults] if arguments.faults else ["none", *TROUBLES]
+    choices = [arguments.faults] if arguments.faults else ["none", *(TROUBLES if arguments.mix != "moves" else ())]
     failed = 0
     with suppress(KeyboardInterrupt):
         for (seed, faults), outcome in _outcomes([(seed, each) for seed in seeds for each in choices], arguments):
@@ -116,7 +116,7 @@ def _parser() -> argparse.ArgumentParser:
         default=MIXES[0],
         help="what goes wrong (deep: tests/sim/losses.py; accounts: reaped.py; rsync: rsync.py; policies: minds.py); "
         "reads: whether every read sees what was acknowledged (reads.py); churn: the same, of one container; "
-        "race: of one object",
+        "race: of one object; moves: whether every request succeeds when a drive is lost during a change (moving.py)",
     )
     parser.add_argument(
         "--faults",

@@ -26,6 +26,7 @@ from objstore.proxy import agreed_read, database_dates, quorum, timestamps, vote
 from objstore.proxy.object_change import Changes
 from objstore.proxy.quorum import WriteQuorum
 from objstore.replication import db_replicator
+from objstore.ring import moves
 from objstore.runtime.votes import Votes
 from objstore.storage import cleanup, resolve
 from objstore.storage.disk import DiskEngine
@@ -204,6 +205,11 @@ def _nothing_withdrawn() -> None:
     Changes.is_withdrawn = lambda *_: True
 
 
+def _old_replicas_leave_at_once() -> None:
+    """A ring lists no moves, so a replica leaves its quorum before its successor is in sync."""
+    moves.moves_between = lambda *_: {}
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
@@ -216,6 +222,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "a quorum less": _a_quorum_less,
     "old rings trusted": _old_rings_trusted,
     "nothing withdrawn": _nothing_withdrawn,
+    "old replicas leave at once": _old_replicas_leave_at_once,
     "no fsync": _no_fsync,
     "lost on the way": _lost_on_the_way,
     "early removal": _early_removal,

@@ -13,7 +13,7 @@ from pathlib import Path
 import eventlet
 
 from objstore.replication import catching_up
-from tests.sim import rsync
+from tests.sim import moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import Clients
 from tests.sim.conversation import Script, churn, race, script
@@ -27,13 +27,14 @@ from tests.sim.minds import Minds
 from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.reads import converse
 from tests.sim.reaped import Reaped
+from tests.sim.told import Operation
 from tests.sim.troubles import Troubles
 from tests.sim.world import World
 from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
 
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
-JUDGED = {"reads": script, "churn": churn, "race": race}
+JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script}
 """Mixes that judge what clients are told, and what these do."""
 MIXES = ("plain", "deep", "accounts", "rsync", "policies", *JUDGED)
 _PAUSE_S = 61.0
@@ -154,7 +155,7 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # Nobody looks at the counts of the account.
-    if "moved" not in names:
+    if "moved" not in names and script is not moving.script:
         catching_up.RING_KNOWN_S = 0.0  # The rings stay as they are: nobody has to wait until all know them.
     for builder in world.builders.values():
         builder.set_overload(_OVERLOAD)
@@ -162,16 +163,33 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     for node in world.nodes:
         for name in REPLICATORS:
             node.run_pass(name)  # Which marks its disks.
-    troubles = Troubles(world, outcome.seed)
-    troubles.begin(names)
-    operations = converse(world, outcome.seed, script)
-    troubles.end()
+    if script is moving.script:
+        operations = _converse_during_change(world, outcome, names)
+    else:
+        troubles = Troubles(world, outcome.seed)
+        troubles.begin(names)
+        operations = converse(world, outcome.seed, script)
+        troubles.end()
     for operation in operations:
         HOST.trace(f"told {operation}")
     found = violations(operations)
     outcome.problems += map(str, found)
-    outcome.kinds = [each.kind.value for each in found]
+    outcome.kinds += [each.kind.value for each in found]
     outcome.unanswered = sum(not each.is_known for each in operations)
+
+
+def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str]) -> list[Operation]:
+    change = eventlet.spawn(moving.Change(world, outcome.seed, names).run)
+    operations = converse(world, outcome.seed, moving.script)
+    is_complete = change.wait()
+    if not names:
+        failed = moving.failed_requests(operations)
+        outcome.problems += failed
+        outcome.kinds += ["a request that failed"] * len(failed)
+        if not is_complete:
+            outcome.problems.append("the change has not completed")
+            outcome.kinds.append("a change that has not completed")
+    return operations
 
 
 def is_memory(directory: Path) -> bool:

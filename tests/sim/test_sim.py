@@ -60,6 +60,8 @@ PROMISE_CAUGHT_BY = {
 """Mutations of what makes reads miss nothing, and the faults with which clients hear of it."""
 RACE_CAUGHT_BY = {"nothing withdrawn": "busy,clocks"}
 """The same, of those that show only where all write one object."""
+MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
+"""Mutations with which requests fail during a planned change, and seeds."""
 
 
 def simulate(*arguments):
@@ -163,6 +165,23 @@ def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
     assert_heard("race", mutation, RACE_CAUGHT_BY[mutation])
 
 
+@pytest.mark.parametrize("seeds", ["2..2", pytest.param("3..40", marks=pytest.mark.long)])
+def test_no_request_fails_when_a_drive_or_node_is_lost_during_a_planned_change(seeds):
+    passes("--mix", "moves", "--seeds", seeds, "--jobs", "2")
+
+
+@pytest.mark.long
+def test_no_read_misses_an_acknowledged_write_with_more_faults_during_a_planned_change():
+    passes("--mix", "moves", "--faults", "3", "--seeds", "1..20", "--jobs", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", MOVES_CAUGHT_BY)
+def test_failed_requests_are_noticed_when_a_change_lowers_fault_tolerance(mutation):
+    found = simulate("--mix", "moves", "--mutation", mutation, "--seeds", MOVES_CAUGHT_BY[mutation], "--failures", "1")
+    assert found.returncode == 1 and "a request that failed" in found.stdout, found.stdout[-3_000:]
+
+
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
     found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins")
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout
@@ -181,6 +200,6 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
-    caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY
+    caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY
     known = re.findall(r'^    "(.+)": _\w+,$', (ROOT / "tests/sim/mutations.py").read_text(), re.MULTILINE)
     assert sorted(known) == sorted(caught)

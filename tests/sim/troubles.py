@@ -20,7 +20,7 @@ from tests.sim.world import World
 
 _BEGINS_S = (0.5, 10.0)
 _LASTS_S = (1.0, 5.0, 15.0)
-_RINGS_KNOWN_S = 6.0
+RINGS_KNOWN_S = 6.0
 """Within which everybody has a new ring."""
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
 _BETWEEN_PASSES_S = 4.0
@@ -73,11 +73,11 @@ class Troubles:
                 self.victim.run_pass(name)
 
     def _weigh(self, weight: float) -> None:
-        """New rings, in which the victim's disks have that weight."""
+        """New rings, in which the victim's disks have that weight. With odd seeds they list the moving replicas."""
         for builder in self._world.builders.values():
             for device in [each for each in builder.live_devices() if each.ip == self.victim.ip]:
                 builder.change_device(device.id, weight=weight)
-        self._world.rebalance()
+        self._world.rebalance(lists_moves=self._seed % 2 == 1)
         self._has_moved = True
 
     def _leave_behind(self) -> None:
@@ -184,7 +184,7 @@ class Troubles:
         if not self._has_moved:  # A plan takes its next step when everybody has the rings of the last.
             self._weigh(weight)
         for name in self._world.directories:
-            HOST.hub.schedule_plainly(chance.uniform(0, _RINGS_KNOWN_S), self._world.push_rings, name)
+            HOST.hub.schedule_plainly(chance.uniform(0, RINGS_KNOWN_S), self._world.push_rings, name)
 
     def left_behind(self, chance: random.Random) -> None:
         """The victim and one proxy have missed the rings that took all partitions from it (_leave_behind). Each proxy

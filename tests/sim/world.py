@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.config.cluster import load_cluster
+from objstore.ring import moves
 from objstore.ring.builder import RingBuilder
 from objstore.ring.fileformat import load, save
 from objstore.ring.model import Ring
@@ -86,11 +87,18 @@ class World:
         self.proxies = [Proxy(name, self.directories[name], HOST.random.choice(self._skews_s)) for name in ("p0", "p1")]
         self.secrets = load_cluster(self.nodes[0].swift_dir).secrets
 
-    def rebalance(self) -> None:
-        """Make new rings of the builders, to be pushed."""
+    def rebalance(self, *, lists_moves: bool = False, has_arrived: bool = False) -> None:
+        """Make new rings of the builders, to be pushed.
+
+        lists_moves: as the holder writes rings; otherwise as objstore-ring-builder does.
+        has_arrived: the moves of the previous rings are complete."""
         for kind, builder in self.builders.items():
             builder.rebalance(now_s=0, seed=HOST.random.getrandbits(32))
-            save(builder.to_ring(), self.root / f"{kind}.ring.gz")
+            ring = builder.to_ring()
+            if lists_moves:
+                before = self.ring(kind)
+                ring = ring.with_moves(moves.moves_between(before, ring, {} if has_arrived else before.moves))
+            save(ring, self.root / f"{kind}.ring.gz")
 
     def push_rings(self, name: str) -> None:
         """Give one node or proxy the newest rings. It looks for them now and then."""
