@@ -139,6 +139,10 @@ class RingStore:
             builders=self._digests(BUILDER_SUFFIX),
         )
         if found is not None and not missing and present == known:
+            if not found.is_moving and any(self.moves(name) for name in self.ring_names()):
+                # The manifest came without the flag: from a hand-over, or from a holder of an earlier release.
+                found = replace(found, is_moving=True)
+                self.mark(found)
             return found
         return self.install(missing, present)
 

@@ -1,5 +1,7 @@
 """The holder keeps the old replicas of a step in their quorums until the step is complete."""
 
+from dataclasses import replace
+
 import pytest
 
 from objstore.cluster.changes import Continue, DrainNode, RemoveNode
@@ -77,3 +79,9 @@ def test_continue_ends_the_moves_after_min_part_hours_and_says_so(rings):
     assert plan.released == len(moves) and "leave their quorums" in plan.notes[-1]
     rings.apply(Continue())
     assert not rings.ring().moves.items() & moves.items()
+
+
+def test_a_holder_whose_manifest_does_not_mention_the_moves_finds_them_in_the_rings(rings):
+    manifest = rings.holder.following()
+    (rings.etc / "rings.json").write_bytes(replace(manifest, is_moving=False).to_bytes())
+    assert Holder(rings.etc, None, rings.clock).following() == manifest
