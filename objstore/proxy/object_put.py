@@ -27,6 +27,7 @@ from objstore.proxy.upload import Upload, new_boundary
 from objstore.proxy.write import Write
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_put import Framing
+from objstore.wire.object_read import CHANGED
 
 SMALL_PUT_BYTES = 65536
 _NO_FOOTERS: Mapping[str, str] = {}
@@ -199,11 +200,12 @@ def _mismatch(stamp: Timestamp) -> Response:
 
 
 def _put_answer(status: int, etag: str, stamp: Timestamp) -> Response:
+    times = {"last-modified": stamp.http_date, CHANGED: stamp.internal}
     if status == HTTPStatus.CREATED:
-        return Response(status, {"content-type": HTML, "etag": etag, "last-modified": stamp.http_date})
+        return Response(status, {"content-type": HTML, "etag": etag, **times})
     if status == HTTPStatus.CONFLICT:
         # A newer object is there already: this one was accepted and has been overwritten.
-        headers = {"last-modified": stamp.http_date, **({"etag": etag} if etag else {})}
+        headers = {**times, **({"etag": etag} if etag else {})}
         return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", headers)
     if status == HTTPStatus.UNPROCESSABLE_ENTITY:
         # The client's body was right when it came here: it was damaged between us and the servers.
