@@ -13,6 +13,7 @@ from objstore.s3.checksums import Checksum
 from objstore.s3.documents import Content, document
 from objstore.s3.errors import S3Error
 from objstore.s3.multipart.upload import Upload
+from objstore.s3.times import modified
 
 _HEADER = "x-amz-object-attributes"
 _NAMES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
@@ -40,7 +41,7 @@ def read(call: Call) -> Response:
         content.append(("StorageClass", "STANDARD"))
     if "ObjectSize" in wanted:
         content.append(("ObjectSize", int(inner.get("content-length", "0"))))
-    headers = {"content-type": "application/xml", "last-modified": inner.get("last-modified", "")}
+    headers = {"content-type": "application/xml", "last-modified": modified(inner).http_date}
     if VERSION_ID in inner:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     return Response(HTTPStatus.OK, headers, document("GetObjectAttributesResponse", content))

@@ -16,8 +16,9 @@ from objstore.s3.actions import amend
 from objstore.s3.call import Call
 from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
-from objstore.s3.listings import LISTING_BYTES_MAX, shown_time
+from objstore.s3.listings import LISTING_BYTES_MAX
 from objstore.s3.target import check_new_bucket
+from objstore.s3.times import shown_time
 
 XML = "application/xml"
 DEFAULT_LOCATION = "us-east-1"

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from email.utils import parsedate_to_datetime
+from functools import partial
 from urllib.parse import quote
 
 from objstore.core.names import quoted
@@ -22,6 +22,7 @@ from objstore.s3.documents import Content, document
 from objstore.s3.errors import S3Error
 from objstore.s3.metadata import stored_headers
 from objstore.s3.patience import patient
+from objstore.s3.times import conditional_read, modified, shown_time
 from objstore.wire.object_read import ETAG_IS_AT
 
 SOURCE_HEADER = "HTTP_X_AMZ_COPY_SOURCE"
@@ -71,9 +72,8 @@ class CopySource:
             conditions.pop("if-unmodified-since", None)  # No date counts beside it.
         if conditions:
             conditions[ETAG_IS_AT] = etags.STORED
-        answer = call.ask(
-            "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query, headers=conditions
-        )
+        head = partial(call.ask, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query)
+        answer = conditional_read(lambda headers: head(headers=headers), conditions)
         answer.discard()
         if answer.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
             raise S3Error("PreconditionFailed", "A condition about the source does not hold.")
@@ -175,18 +175,13 @@ def _answer(
     if VERSION_ID in found:
         headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
     content: list[tuple[str, Content]] = [
-        ("LastModified", modified(inner)),
+        ("LastModified", shown_time(modified(inner).isoformat)),
         # None of a long copy that was not made, because a newer object of that name was there first.
         ("ETag", '"{}"'.format((inner.get("etag") or found["etag"]).strip('"'))),
     ]
     if checksum is not None and checksum.type == checksums.FULL_OBJECT:
         content += [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]
     return Response(HTTPStatus.OK, headers, document("CopyObjectResult", content))
-
-
-def modified(headers: Mapping[str, str]) -> str:
-    """Last-Modified of an answer, as documents write it."""
-    return parsedate_to_datetime(headers["last-modified"]).strftime("%Y-%m-%dT%H:%M:%S.000Z")
 
 
 def _directive(call: Call) -> str:

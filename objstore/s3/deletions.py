@@ -18,6 +18,7 @@ from objstore.s3.call import VERSION_ID, Call, query_of_version
 from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
 from objstore.s3.target import KEY_BYTES_MAX
+from objstore.s3.times import modified
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +41,7 @@ class Condition:
                 raise S3Error("PreconditionFailed", fields={"Condition": "If-Match"})
         if self.size is not None and self.size != headers.get("content-length"):
             raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-size"})
-        if self.modified is not None and _moment(self.modified) != _moment(headers["last-modified"]):
+        if self.modified is not None and _moment(self.modified).timestamp() != modified(headers).ceil_seconds:
             raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-last-modified-time"})
 
 

@@ -10,7 +10,6 @@ import json
 from base64 import b64decode, urlsafe_b64encode
 from binascii import Error as NotBase64
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta
 
 from objstore.core.errors import BodyTooLarge
 from objstore.core.names import quoted
@@ -22,6 +21,7 @@ from objstore.s3.call import Call
 from objstore.s3.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.errors import S3Error
 from objstore.s3.rows import Objects, objects_of, plain_objects, shown_names
+from objstore.s3.times import shown_time
 
 LISTING_BYTES_MAX = 64 << 20
 _ROWS_MAX = 10_000
@@ -182,19 +182,5 @@ def is_url_encoded(call: Call) -> bool:
         )
     return kind == "url"
 
-
-def shown_time(text: str) -> str:
-    """A listing's moment as S3 writes it: whole seconds, the next one as in Last-Modified."""
-    if text[19:] in ("", ".000000"):
-        return f"{text[:19]}.000Z"
-    following = _FOLLOWING.get(text[17:19])
-    if following is not None:
-        return text[:17] + following
-    return f"{(datetime.fromisoformat(text[:19]) + timedelta(seconds=1)).isoformat()}.000Z"
-
-
-_FOLLOWING = {f"{second:02}": f"{second + 1:02}.000Z" for second in range(59)}
-"""What stands behind the minute one second later. Arithmetic with dates would take ten times as long as the rest of a
-row, and most objects of a bucket are of different seconds."""
 
 OPERATIONS = {("GET", "bucket", ""): list_objects}

@@ -15,6 +15,7 @@ from objstore.s3.conditions import WriteCondition
 from objstore.s3.copying import SOURCE_HEADER, copy
 from objstore.s3.errors import S3Error
 from objstore.s3.metadata import shown_headers, stored_headers
+from objstore.s3.times import conditional_read, modified
 
 _OVERRIDES = {
     f"response-{name}": name
@@ -27,6 +28,7 @@ _OVERRIDES = {
         "expires",
     )
 }
+_DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE")
 _CLASSES = ("", "STANDARD")
 
 
@@ -40,10 +42,11 @@ def read(call: Call) -> Response:
         if "HTTP_RANGE" in call.environ:
             raise S3Error("InvalidRequest", "Cannot specify both Range header and partNumber query parameter")
         query += f"&part-number={part}"
-    asked = etags.conditions(call.environ)
+    asked = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
+    asked |= etags.conditions(call.environ)
     if "," in call.environ.get("HTTP_RANGE", ""):
         asked["HTTP_RANGE"] = ""  # S3 gives one range at a time, and who asks for several the whole object.
-    answer = call.forward(call.method, query=query, headers=asked)
+    answer = conditional_read(lambda headers: call.forward(call.method, query=query, headers=headers), asked)
     if not answer.is_success and answer.status != HTTPStatus.NOT_MODIFIED:
         if part is not None and answer.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
             answer.discard()
@@ -51,6 +54,7 @@ def read(call: Call) -> Response:
         raise call.failure(answer)
     inner = answer.headers
     headers = shown_headers(inner)
+    headers["last-modified"] = modified(inner).http_date
     headers["etag"] = f'"{etags.etag_of(inner)}"'
     if VERSION_ID in inner:
         headers["x-amz-version-id"] = inner[VERSION_ID]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from objstore.core.errors import BodyTooLarge
 from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
 from objstore.http import environ as keys
 from objstore.http.listing_rows import Row, rows_of
 from objstore.http.response import Response
@@ -16,7 +17,8 @@ from objstore.s3.call import Call
 from objstore.s3.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
 from objstore.s3.etags import etag_of_row
-from objstore.s3.listings import is_url_encoded, limit_of, shown_time
+from objstore.s3.listings import is_url_encoded, limit_of
+from objstore.s3.times import shown_time
 
 _ENABLED = "X-Versions-Enabled"
 _STATES = {"Enabled": "true", "Suspended": "false"}
@@ -113,6 +115,12 @@ def _position_of(row: Row) -> str:
     return str(row.get("position", row["version_id"]))
 
 
+def _written(row: Row) -> str:
+    """When a version was written. The row's own time moves when its tags or its ACL change."""
+    position = _position_of(row)
+    return str(row["last_modified"]) if position == _NULL else Timestamp.parse(position).isoformat
+
+
 def _position(call: Call, key: str) -> str:
     """That of a key's null version."""
     position = ""
@@ -140,7 +148,7 @@ def _shown(rows: list[Row], owner: str, *, is_encoded: bool) -> str:
         common = (
             f"<Key>{encode(row['name'])}</Key><VersionId>{row['version_id']}</VersionId>"
             f"<IsLatest>{'true' if row['is_latest'] else 'false'}</IsLatest>"
-            f"<LastModified>{shown_time(row['last_modified'])}</LastModified>{shown_owner}"
+            f"<LastModified>{shown_time(_written(row))}</LastModified>{shown_owner}"
         )
         if row["content_type"].startswith(_DELETED_TYPE):
             versions.append(f"<DeleteMarker>{common}</DeleteMarker>")

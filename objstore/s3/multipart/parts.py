@@ -16,16 +16,17 @@ from objstore.http.subrequest import IteratorInput, SubResponse
 from objstore.s3 import checksums
 from objstore.s3.call import Call
 from objstore.s3.checksums import Checksum
-from objstore.s3.copying import COPY_BYTES_MAX, SOURCE_HEADER, VERSION_ID, CopySource, modified
+from objstore.s3.copying import COPY_BYTES_MAX, SOURCE_HEADER, VERSION_ID, CopySource
 from objstore.s3.documents import Content, document
 from objstore.s3.errors import S3Error
-from objstore.s3.listings import limit_of, shown_time
+from objstore.s3.listings import limit_of
 from objstore.s3.multipart.begun import kind_elements
 from objstore.s3.multipart.checksum_kind import ChecksumKind
 from objstore.s3.multipart.policy_values import continued_upload
 from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, Upload, kind_of
 from objstore.s3.patience import patient
 from objstore.s3.payload import Payload
+from objstore.s3.times import modified, shown_time
 from objstore.wire.container_update import ROW_ETAG
 
 XML = {"content-type": "application/xml"}
@@ -136,7 +137,10 @@ def _copy(call: Call, upload: Upload, number: int) -> Response:
         answer, etag = _stored(call, upload, number, call.payload, kind, {"CONTENT_LENGTH": str(span.size)})
     finally:
         read.close()
-    content: list[tuple[str, Content]] = [("LastModified", modified(answer.headers)), ("ETag", f'"{etag}"')]
+    content: list[tuple[str, Content]] = [
+        ("LastModified", shown_time(modified(answer.headers).isoformat)),
+        ("ETag", f'"{etag}"'),
+    ]
     if kind is not None and kind.is_chosen and call.payload.found is not None:
         content += _checksum(call.payload.found)
     shown = dict(XML)

@@ -19,13 +19,14 @@ from objstore.s3 import tags
 from objstore.s3.access.new import new_object_headers
 from objstore.s3.call import Call
 from objstore.s3.documents import Content, document
-from objstore.s3.listings import is_url_encoded, limit_of, shown_time
+from objstore.s3.listings import is_url_encoded, limit_of
 from objstore.s3.metadata import stored_headers
 from objstore.s3.multipart import policy_values
 from objstore.s3.multipart.begun import Begun, kind_elements, own_uploads, swifts_uploads
 from objstore.s3.multipart.checksum_kind import ChecksumKind
 from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, KIND, Upload
 from objstore.s3.objects import check_storage_class
+from objstore.s3.times import shown_time
 from objstore.wire.container_update import ROW_ETAG
 
 XML = {"content-type": "application/xml"}

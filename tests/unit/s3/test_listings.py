@@ -7,7 +7,7 @@ import pytest
 
 from objstore.http.response import Response
 from objstore.s3.documents import NAMESPACE
-from objstore.s3.listings import Page, shown_time
+from objstore.s3.listings import Page
 from objstore.s3.rows import plain_objects
 from tests.support.storage_nodes import StorageNodes
 from tests.unit.s3.world import World
@@ -99,18 +99,3 @@ def test_pages_of_container_servers_are_read_in_the_quick_way(tmp_path):
 def test_parameters_that_cannot_be(query):
     reply = World(Response(200, {}, b"[]")).ask("GET", f"/photos?{query}")
     assert reply.status == 400 and b"<Code>InvalidArgument</Code>" in reply.body
-
-
-@pytest.mark.parametrize(
-    ("stored", "shown"),
-    [
-        ("2026-12-21T06:10:00.000000", "2026-12-21T06:10:00.000Z"),
-        ("2026-12-21T06:10:00.000010", "2026-12-21T06:10:01.000Z"),
-        ("2026-12-21T06:10:58.999990", "2026-12-21T06:10:59.000Z"),
-        ("2026-12-21T06:10:09.5", "2026-12-21T06:10:10.000Z"),
-        ("2026-12-31T23:59:59.900000", "2027-01-01T00:00:00.000Z"),
-        ("2026-12-31T23:59:59", "2026-12-31T23:59:59.000Z"),
-    ],
-)
-def test_times_are_those_of_last_modified(stored, shown):
-    assert shown_time(stored) == shown
