@@ -54,6 +54,8 @@ class AccessKey:
     identify: Identify
     session_key: Callable[[], bytes] | None = None
     session: Session | None = None
+    has_account: Callable[[str], bool] = field(default=lambda _: True, compare=False)
+    """Whether the auth filter may have users in an account or group, by its name in ACLs."""
 
 
 class AccessKeys(Protocol):

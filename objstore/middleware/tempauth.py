@@ -188,7 +188,12 @@ class Tempauth:
             user.identity,
             lambda environ: self._identify(environ, member.groups),
             lambda: session_key(self._default_key(), key_id, secret),
+            has_account=self._has_account,
         )
+
+    def _has_account(self, name: str) -> bool:
+        """A directory cannot list its accounts, so any name may be one of them."""
+        return self._users is not None or any(name in each.groups.split(",") for each in self._members.values())
 
     def named(self, user: str) -> Identify | None:
         """Raises UsersAway."""
