@@ -4,8 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from itertools import chain, repeat
 
+from objstore.core.errors import BodyTooLarge
+
+EXCEEDED = "Upload exceeds quota."
+"""The start of every refusal by a quota. Swift's clients know this sentence."""
 _DIGITS_AT_MOST = 18
+
+
+class QuotaExceeded(BodyTooLarge):
+    """A body of unknown length has passed what a quota leaves. reason: from Room.refusal()."""
+
+    def __init__(self, limit_bytes: int, reason: str) -> None:
+        super().__init__(limit_bytes)
+        self.args = (reason,)
 
 
 def is_settable(text: str) -> bool:
@@ -34,11 +47,13 @@ Quotas = tuple[tuple[int | None, int], ...]
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """What quotas leave. freed: what an upload takes the place of."""
+    """What quotas leave. freed: what an upload takes the place of. names: what messages call the quotas, in their
+    order."""
 
     of_bytes: Quotas = ()
     of_count: Quotas = ()
     freed: Usage = Usage()
+    names: tuple[str, ...] = ()
 
     @property
     def size_bytes(self) -> int | None:
@@ -56,6 +71,18 @@ class Room:
     def takes(self, usage: Usage) -> bool:
         size_bytes, count = self.size_bytes, self.count
         return (size_bytes is None or usage.size_bytes <= size_bytes) and (count is None or usage.count <= count)
+
+    def refusal(self, usage: Usage) -> str:
+        """The message for an upload that does not fit: each quota that it exceeds, and how much of that is used."""
+        sentences = [EXCEEDED]
+        for unit, quotas, needed, freed in (
+            ("byte", self.of_bytes, usage.size_bytes, self.freed.size_bytes),
+            ("object", self.of_count, usage.count, self.freed.count),
+        ):
+            for (limit, used), name in zip(quotas, chain(self.names, repeat("quota")), strict=False):
+                if limit is not None and needed > limit - max(0, used - freed):
+                    sentences.append(f"The {name} is {limit} {unit}{'' if limit == 1 else 's'}, with {used} in use.")
+        return " ".join(sentences)
 
     def after(self, freed: Usage) -> Room:
         return replace(self, freed=freed)

@@ -31,6 +31,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.middleware.container_quotas import over_quota, upload_refusal
 
 _UNITS = ("bytes", "count")
+_NAMES = ("account's quota", "account's quota for this storage policy")
 
 
 @dataclass(frozen=True)
@@ -104,12 +105,13 @@ class AccountQuotas:
             return None
         account = infos.account(environ, path.account, fresh=True)
         if path.obj is None:
-            return None if self._room(account, None).takes(Usage()) else over_quota(Request(environ), None)
+            room = self._room(account, None)
+            return None if room.takes(Usage()) else over_quota(Request(environ), None, room.refusal(Usage()))
         container: ContainerInfo = infos.container(environ, path.account, path.container)
         room = self._room(account, container)
         if environ["REQUEST_METHOD"] == "PUT":
             return upload_refusal(self._app, environ, container, room)
-        return None if room.takes(Usage()) else over_quota(Request(environ), container.write_acl)
+        return None if room.takes(Usage()) else over_quota(Request(environ), container.write_acl, room.refusal(Usage()))
 
     def _room(self, account: AccountInfo, container: ContainerInfo | None) -> Room:
         """What the quotas of the account leave, and those of the container's storage policy in it."""
@@ -118,7 +120,7 @@ class AccountQuotas:
         if container is not None and container.exists:
             of_bytes.append(self._policy_quota(account, container.policy_index, "bytes"))
             of_count.append(self._policy_quota(account, container.policy_index, "count"))
-        return Room(tuple(of_bytes), tuple(of_count))
+        return Room(tuple(of_bytes), tuple(of_count), names=_NAMES)
 
     def _policy_quota(self, account: AccountInfo, index: int, unit: str) -> tuple[int | None, int]:
         """(limit, used) of a storage policy in the account."""

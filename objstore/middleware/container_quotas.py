@@ -15,17 +15,16 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.quota import Room, Usage, is_settable
+from objstore.core.quota import EXCEEDED, Room, Usage, is_settable
 from objstore.http import capabilities
 from objstore.http.access import denial
 from objstore.http.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.request import Request
-from objstore.http.response import Response, page
+from objstore.http.response import HTML, Response, page
 from objstore.http.status import HTTPStatus
 from objstore.middleware.quota_body import hold_to_quota
 from objstore.middleware.quota_room import freed_by_upload, room_in
 
-EXCEEDED = "Upload exceeds quota."
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
 
 
@@ -73,15 +72,17 @@ def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, roo
         return None
     room = room.after(freed_by_upload(app, environ, container))
     if not room.takes(upload):
-        return over_quota(request, container.write_acl)
+        return over_quota(request, container.write_acl, room.refusal(upload))
     if size is None and room.size_bytes is not None:
-        hold_to_quota(environ, room.size_bytes)
+        hold_to_quota(environ, room.size_bytes, room.refusal(Usage(room.size_bytes + 1)))
     return None
 
 
-def over_quota(request: Request, acl: str | None) -> Response:
+def over_quota(request: Request, acl: str | None, reason: str = EXCEEDED) -> Response:
     """413, for who may write there; others learn nothing about quotas."""
-    return denial(request, acl) or page(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, EXCEEDED)
+    return denial(request, acl) or Response(
+        HTTPStatus.REQUEST_ENTITY_TOO_LARGE, {"content-type": HTML}, reason.encode()
+    )
 
 
 @reads(ContainerQuotasSettings)

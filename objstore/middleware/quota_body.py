@@ -6,19 +6,20 @@ thrown away by whoever reads, as for any body that breaks off.
 
 from __future__ import annotations
 
-from objstore.core.errors import BodyTooLarge
+from objstore.core.quota import EXCEEDED, QuotaExceeded
 from objstore.http.body import RequestBody
 from objstore.http.environ import Environ
 
 
 class QuotaBody:
-    """A RequestBody (http/body.py) over another. Reads raise BodyTooLarge once more than left_bytes have passed."""
+    """A RequestBody (http/body.py) over another. Reads raise QuotaExceeded once more than left_bytes have passed."""
 
-    __slots__ = ("_body", "_allowed", "_left")
+    __slots__ = ("_body", "_allowed", "_left", "_reason")
 
-    def __init__(self, body: RequestBody, left_bytes: int) -> None:
+    def __init__(self, body: RequestBody, left_bytes: int, reason: str = EXCEEDED) -> None:
         self._body = body
         self._allowed = self._left = left_bytes
+        self._reason = reason
 
     def read(self, size: int = -1) -> bytes:
         piece = self._body.read(self._left + 1 if size < 0 else size)
@@ -49,9 +50,9 @@ class QuotaBody:
     def _count(self, size: int) -> None:
         self._left -= size
         if self._left < 0:
-            raise BodyTooLarge(self._allowed)
+            raise QuotaExceeded(self._allowed, self._reason)
 
 
-def hold_to_quota(environ: Environ, left_bytes: int) -> None:
+def hold_to_quota(environ: Environ, left_bytes: int, reason: str = EXCEEDED) -> None:
     """Let the body of this upload, whose length nobody told, be no longer than left_bytes."""
-    environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], left_bytes)
+    environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], left_bytes, reason)

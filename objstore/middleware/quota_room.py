@@ -32,7 +32,7 @@ def room_in(environ: Environ, account: str, container: str) -> Room:
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
         used_bytes += infos.container(environ, account, hidden_container(container), fresh=True).bytes_used
-    return Room(((most_bytes, used_bytes),), ((most_objects, used_count),))
+    return Room(((most_bytes, used_bytes),), ((most_objects, used_count),), names=("container's quota",))
 
 
 def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> Usage:

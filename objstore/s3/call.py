@@ -21,6 +21,7 @@ from objstore.core.grants import owner_of
 from objstore.core.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
+from objstore.core.quota import EXCEEDED
 from objstore.http import environ as keys
 from objstore.http.environ import BucketNames, Environ, InfoService, WSGIApp
 from objstore.http.response import Response
@@ -290,20 +291,23 @@ class Call:
 
     def failure(self, answer: SubResponse) -> S3Error:
         """What an answer of the pipeline that is no success means to an S3 client. Of its text only what it says of a
-        bad request is kept."""
+        bad request or an exceeded quota is kept."""
         headers = answer.headers
         if keys.DELETE_MARKER in headers:
             answer.discard()
             return self._deleted(headers.get(VERSION_ID, ""))
         error = failure(answer.status, self)
         is_text = headers.get("content-type", "").startswith("text/plain")
-        if answer.status != HTTPStatus.BAD_REQUEST or not is_text:
+        is_too_large = answer.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE
+        if not (is_too_large or (answer.status == HTTPStatus.BAD_REQUEST and is_text)):
             answer.discard()
             return error
         try:
             said = answer.read(_REASON_BYTES_MAX).decode("utf-8", "replace")
         except BodyTooLarge:
             said = ""
+        if is_too_large:
+            said = said.replace("container's", "bucket's") if said.startswith(EXCEEDED) else ""
         return S3Error(error.code, said, error.fields)
 
     def _deleted(self, version_id: str) -> S3Error:
@@ -335,6 +339,12 @@ def whole_body(environ: Environ, source: Any, most: int) -> bytes:
         if len(data) <= most:
             return data
     raise S3Error("MaxMessageLengthExceeded", f"This operation takes {most} bytes at most.")
+
+
+def written_version(headers: Mapping[str, str]) -> dict[str, str]:
+    """The x-amz-version-id header for the response to a write. It is left out unless versioning is enabled."""
+    version = headers.get(VERSION_ID, "null")
+    return {} if version == "null" else {"x-amz-version-id": version}
 
 
 def query_of_version(version: str | None) -> str:

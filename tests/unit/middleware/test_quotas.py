@@ -243,6 +243,29 @@ def test_parts_of_uploads_count(quota, status):
     assert to_container(infos, body=b"x" * 10).status == status
 
 
+@pytest.mark.parametrize(
+    ("send_to", "infos", "said"),
+    [
+        (
+            to_container,
+            container({"quota-bytes": "100", "quota-count": "50"}),
+            "container's quota is 100 bytes, with 90",
+        ),
+        (to_container, container({"quota-bytes": "999", "quota-count": "1"}), "container's quota is 1 object, with 9"),
+        (to_account, account({"quota-bytes": "95"}), "account's quota is 95 bytes, with 90"),
+        (to_account, account(sysmeta={"quota-count": "9"}), "account's quota is 9 objects, with 9"),
+        (
+            to_account,
+            account({"quota-bytes": "999"}, {"quota-bytes-policy-0": "12"}, {"gold-bytes-used": 7}),
+            "account's quota for this storage policy is 12 bytes, with 7",
+        ),
+    ],
+    ids=["container-bytes", "container-count", "account-bytes", "account-count", "policy"],
+)
+def test_a_refusal_names_the_exceeded_quota_and_its_use(send_to, infos, said):
+    assert send_to(infos, body=b"x" * 11).body.decode() == f"Upload exceeds quota. The {said} in use."
+
+
 def test_what_is_not_counted_yet_makes_no_more_room_than_there_is():
     """Totals of accounts lag behind the object that is replaced."""
     room = Room(((10, 0),)).after(Usage(5, 1))
