@@ -17,6 +17,7 @@ original in its name: DELETE knows it by that, and does not bring back what it d
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
@@ -265,7 +266,8 @@ def _check_room(room: Room, current: SubResponse) -> None:
     """Raises _Refused where the quotas of the container for versions are in the way."""
     if not room.takes(Usage(_size_of(current), 1)):
         current.close()
-        raise _Refused(page(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "The container for versions is past its quota."))
+        reason = replace(room, names=("quota of the container for versions",)).refusal(Usage(_size_of(current), 1))
+        raise _Refused(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, reason))
 
 
 def _check(stored: SubResponse) -> None:
