@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from xml.etree.ElementTree import Element
 
 from objstore.core.conditional import entity_tags
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.http.environ import CONDITION, DELETE_MARKER
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
@@ -19,11 +20,18 @@ from objstore.s3.documents import Content, document, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
 from objstore.s3.target import KEY_BYTES_MAX
 from objstore.s3.times import modified
+from objstore.s3.versions import written_at
+
+_SIZE_DIGITS_MAX = 19
 
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """What a client says of the current version of an object that it wants to be gone; None: nothing."""
+    """The conditions of a deletion, as the client wrote them; None for one that is not set.
+
+    The ETag is compared with the current version, as AWS documents. The size and the time are compared with the version
+    that the request names, or with the current one. A delete marker has no ETag, a size of 0, and its own time.
+    """
 
     etag: str | None = None
     size: str | None = None
@@ -34,14 +42,16 @@ class Condition:
         return (self.etag, self.size, self.modified) != (None, None, None)
 
     def check(self, headers: Mapping[str, str]) -> None:
-        """headers: of an answer about the object. Raises S3Error."""
-        if self.etag is not None:
-            tags = entity_tags(self.etag)
-            if "*" not in tags and etags.etag_of(headers) not in tags:
-                raise S3Error("PreconditionFailed", fields={"Condition": "If-Match"})
-        if self.size is not None and self.size != headers.get("content-length"):
+        """headers: of a response about the version. Raises S3Error."""
+        self.compare(etags.etag_of(headers), int(headers.get("content-length", "0")), lambda: modified(headers))
+
+    def compare(self, etag: str | None, size_bytes: int, written: Callable[[], Timestamp]) -> None:
+        """Raises S3Error if a condition is invalid or fails."""
+        if self.etag is not None and (etag is None or {"*", etag}.isdisjoint(entity_tags(self.etag))):
+            raise S3Error("PreconditionFailed", fields={"Condition": "If-Match"})
+        if self.size is not None and _size(self.size) != size_bytes:
             raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-size"})
-        if self.modified is not None and _moment(self.modified).timestamp() != modified(headers).ceil_seconds:
+        if self.modified is not None and _moment(self.modified).timestamp() != written().ticks // TICKS_PER_SECOND:
             raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-last-modified-time"})
 
 
@@ -67,7 +77,7 @@ def remove(call: Call, doomed: Doomed) -> Removed:
     query = query_of_version(doomed.version_id)
     condition = _Guard(call, doomed) if doomed.condition.is_any else None
     if condition is not None:
-        condition.check()
+        replace(condition, sees_markers=True).check()
     if call.target.key is None:
         facts = {CONDITION: condition.refusal} if condition is not None else None
         answer = call.ask("DELETE", key=doomed.key, query=query, facts=facts)
@@ -85,19 +95,42 @@ def remove(call: Call, doomed: Doomed) -> Removed:
 
 @dataclass(frozen=True, slots=True)
 class _Guard(conditions.Condition):
+    """sees_markers: False for the check at commit time, when this deletion may have stored its own marker."""
+
     call: Call
     doomed: Doomed
+    sees_markers: bool = False
 
     def judge(self, facts: conditions.Facts) -> None:
-        call, doomed = self.call, self.doomed
-        answer = call.ask("HEAD", key=doomed.key, headers={"x-newest": "true"}, facts=facts)
+        condition, version_id = self.doomed.condition, self.doomed.version_id
+        if version_id is None:
+            self._judge(condition, None, facts)
+        else:
+            self._judge(Condition(etag=condition.etag), None, facts)
+            self._judge(replace(condition, etag=None), version_id, facts)
+
+    def _judge(self, condition: Condition, version_id: str | None, facts: conditions.Facts) -> None:
+        if not condition.is_any:
+            return
+        call, key = self.call, self.doomed.key
+        query = query_of_version(version_id)
+        answer = call.ask("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
         answer.discard()
         if answer.is_success:
-            doomed.condition.check(answer.headers)
+            condition.check(answer.headers)
         elif answer.status != HTTPStatus.NOT_FOUND:
             raise call.failure(answer)
-        elif doomed.condition.etag is not None:
-            raise S3Error("NoSuchKey", fields={"Key": doomed.key})
+        elif self.sees_markers and DELETE_MARKER in answer.headers:
+            condition.compare(None, 0, lambda: written_at(call, key, answer.headers[VERSION_ID]))
+        elif condition.etag is not None:
+            raise S3Error("NoSuchKey", fields={"Key": key})
+
+
+def _size(text: str) -> int:
+    """Raises S3Error."""
+    if not (text.isascii() and text.isdigit() and len(text) <= _SIZE_DIGITS_MAX):
+        raise S3Error("InvalidArgument", f"The size in a condition must be a number of bytes, not {text[:64]!r}.")
+    return int(text)
 
 
 def _moment(text: str) -> datetime:

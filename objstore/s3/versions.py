@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from objstore.core.errors import BodyTooLarge
 from objstore.core.names import quoted
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http import environ as keys
 from objstore.http.listing_rows import Row, rows_of
 from objstore.http.response import Response
@@ -113,6 +113,12 @@ def _rows(call: Call, limit: int, prefix: str, **others: str) -> list[Row]:
 def _position_of(row: Row) -> str:
     """Where the listing goes on after a version. The id `null` does not say where among the others it lies."""
     return str(row.get("position", row["version_id"]))
+
+
+def written_at(call: Call, key: str, version_id: str) -> Timestamp:
+    """When a stored version or delete marker was written; ZERO if the null version is gone. Raises S3Error."""
+    position = _position(call, key) if version_id == _NULL else version_id
+    return ZERO if position == _NULL else Timestamp.parse(position)
 
 
 def _written(row: Row) -> str:
