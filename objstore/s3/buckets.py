@@ -115,11 +115,9 @@ def _check_rights(call: Call, account: str) -> None:
 
 def _check_location(call: Call, location: str) -> None:
     """Raises S3Error for a region that is neither this store's nor the one for which the client signs: clients ask for
-    buckets where they are, and any region is taken in a signature."""
+    buckets where they are, and any region is taken in a signature. us-east-1 means the same as no location."""
     known = call.settings.location
-    if location == DEFAULT_LOCATION:
-        raise S3Error("InvalidLocationConstraint", "us-east-1 is meant by no LocationConstraint at all.")
-    if location and location != known and (call.signed is None or location != call.signed.region):
+    if location not in ("", DEFAULT_LOCATION, known) and (call.signed is None or location != call.signed.region):
         raise S3Error("IllegalLocationConstraintException", f"Buckets here are in {known}, not in {location[:64]!r}.")
 
 

@@ -58,9 +58,7 @@ def _version_1(call: Call) -> Response:
 def _version_2(call: Call) -> Response:
     query = call.query
     token, after, delimiter = query.get("continuation-token"), query.get("start-after", ""), query.get("delimiter", "")
-    if token == "":
-        raise S3Error("InvalidArgument", "The continuation token provided is incorrect")
-    page = Page.read(call, after if token is None else _marker_of(token))
+    page = Page.read(call, _marker_of(token) if token else after)
     encode = page.encode
     head: list[tuple[str, Content]] = [
         ("Name", call.bucket),

@@ -80,7 +80,7 @@ def configuration(location):
     return f"<CreateBucketConfiguration>{text}</CreateBucketConfiguration>".encode()
 
 
-@pytest.mark.parametrize("location", [None, ""])
+@pytest.mark.parametrize("location", [None, "", "us-east-1"])
 def test_the_usual_location_is_said_by_nothing(main, new_name, location):
     target = f"/{new_name()}"
     assert main.put(target, configuration(location)).status == 200
@@ -88,7 +88,7 @@ def test_the_usual_location_is_said_by_nothing(main, new_name, location):
     assert main.delete(target).status == 204
 
 
-@pytest.mark.parametrize("location", ["us-east-1", "moon-1", "x" * 1000, "&lt;"])
+@pytest.mark.parametrize("location", ["moon-1", "x" * 1000, "&lt;"])
 def test_a_location_that_is_none(main, new_name, location):
     target = f"/{new_name()}"
     answer = main.put(target, configuration(location))

@@ -90,6 +90,11 @@ def test_from_anywhere_on(main, filled, after, delimiter):
     assert shown(main.get(filled, marker=after, delimiter=delimiter, encoding_type="url")) == expected
 
 
+def test_an_empty_continuation_token_starts_at_the_beginning(main, filled):
+    page = main.get(filled, list_type=2, continuation_token="", encoding_type="url")
+    assert (page.status, shown(page), page.xml.findtext("ContinuationToken")) == (200, rows(), "")
+
+
 def test_no_keys_at_all(main, filled):
     page = main.get(filled, list_type=2, max_keys=0)
     assert shown(page) == [] and page.xml.findtext("IsTruncated") == "false"
@@ -102,7 +107,6 @@ def test_no_keys_at_all(main, filled):
         {"max_keys": "x"},
         {"max_keys": "1.5"},
         {"encoding_type": "base64"},
-        {"list_type": 2, "continuation_token": ""},
         {"list_type": 2, "continuation_token": "%%%"},
         {"list_type": 2, "continuation_token": "/w=="},
     ],

@@ -91,7 +91,6 @@ def test_pages_of_container_servers_are_read_in_the_quick_way(tmp_path):
         "max-keys=x",
         "max-keys=-1",
         "encoding-type=base64",
-        "list-type=2&continuation-token=",
         "list-type=2&continuation-token=%25%25%25",
         "list-type=2&continuation-token=_w==",
     ],
