@@ -109,6 +109,14 @@ class Grants:
     def without_public(self) -> Grants:
         return Grants(self.owner, tuple(each for each in self.grants if each.grantee not in _PUBLIC))
 
+    def is_like(self, other: Grants) -> bool:
+        """Whether both have the same owner and the same grants, in any order."""
+        return self.owner == other.owner and set(self.grants) == set(other.grants)
+
+    @property
+    def grantees(self) -> frozenset[str]:
+        return frozenset(each.grantee for each in self.grants)
+
     @property
     def is_public(self) -> bool:
         return any(each.grantee in _PUBLIC for each in self.grants)

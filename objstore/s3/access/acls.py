@@ -11,7 +11,7 @@ from objstore.core.grants import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, l
 from objstore.core.info import ContainerInfo
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.s3.access.requested import of_document, of_headers, shown
+from objstore.s3.access.requested import check_grantees, of_document, of_headers, shown
 from objstore.s3.access.settings import (
     access_of,
     authorized_info,
@@ -23,6 +23,7 @@ from objstore.s3.call import Call
 from objstore.s3.documents import document
 from objstore.s3.errors import S3Error
 from objstore.s3.object_changes import change_object, head_object
+from objstore.s3.sharing import require_name
 
 
 def get_of_bucket(call: Call) -> Response:
@@ -32,8 +33,9 @@ def get_of_bucket(call: Call) -> Response:
 def put_of_bucket(call: Call) -> Response:
     info = authorized_info(call)
     access = access_of(call, info)
-    grants = _wanted(call, call.owner, access, CANNED_OF_BUCKETS)
-    if grants != bucket_grants(call, info) or lists_say_more(info.read_acl):
+    current = bucket_grants(call, info)
+    grants = _wanted(call, current, access, CANNED_OF_BUCKETS)
+    if not grants.is_like(current) or lists_say_more(info.read_acl):
         values, headers = stored_acl(grants)
         if OLD_ACL in info.sysmeta:
             values[OLD_ACL] = ""
@@ -48,8 +50,9 @@ def get_of_object(call: Call) -> Response:
 def put_of_object(call: Call) -> Response:
     headers = head_object(call)
     access = access_of(call, call.bucket_info)
-    grants = _wanted(call, _object_grants(call, headers).owner, access, CANNED_OF_OBJECTS)
-    if grants != _object_grants(call, headers):
+    current = _object_grants(call, headers)
+    grants = _wanted(call, current, access, CANNED_OF_OBJECTS)
+    if not grants.is_like(current):
         answer = change_object(call, headers, lambda _: {OBJECT_ACL: grants.dump()}, is_authorized=True)
         if not answer.is_success:
             raise call.failure(answer)
@@ -71,19 +74,21 @@ def _object_grants(call: Call, headers: dict[str, str]) -> Grants:
     return object_grants(headers) or Grants.private(call.owner)
 
 
-def _wanted(call: Call, owner: str, access: BucketAccess, canned: frozenset[str]) -> Grants:
+def _wanted(call: Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:
     """What a Put…Acl asks for. Raises S3Error."""
-    body = call.body()
+    body, owner = call.body(), current.owner
     if access.ownership == ENFORCED:
         raise S3Error("AccessControlListNotSupported")
-    grants = of_headers(call, owner, call.owner, canned)
+    grants = of_headers(call, owner, call.owner, canned, current)
     if grants is None:
         if not body:
             raise S3Error("MissingSecurityHeader", "Say the ACL by x-amz-acl, by grants, or by a document.")
         grants = of_document(body, owner)
+        check_grantees(call, grants, current)
     elif body:
         raise S3Error("UnexpectedContent")
     check_public(grants, access)
+    require_name(call, grants.grantees - {owner})
     return grants
 
 

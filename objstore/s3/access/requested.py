@@ -9,6 +9,8 @@ from xml.etree.ElementTree import Element
 from objstore.core.grants import GRANTS_MAX, GROUPS, PERMISSIONS, Grant, Grants
 from objstore.core.headers import environ_key
 from objstore.core.s3_actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
+from objstore.http.environ import INFO, InfoService
+from objstore.http.status import HTTPStatus
 from objstore.s3.call import Call
 from objstore.s3.documents import Content, parsed, text_in
 from objstore.s3.errors import S3Error
@@ -26,6 +28,7 @@ _GRANTS = {
     for permission in (FULL_CONTROL, READ, WRITE, READ_ACP, WRITE_ACP)
 }
 _GRANTEE = re.compile(r'\s*(id|uri|emailAddress)\s*=\s*(?:"([^"]*)"|([^",\s]+))\s*')
+_ACCOUNT_BYTES_MAX = 256
 STORED_CHARACTERS_MAX = 8000
 """Of an ACL as it is stored, in one value."""
 
@@ -34,8 +37,11 @@ def has_headers(call: Call) -> bool:
     return _CANNED in call.environ or not _GRANTS.keys().isdisjoint(call.environ)
 
 
-def of_headers(call: Call, owner: str, bucket_owner: str, canned: Collection[str]) -> Grants | None:
-    """None: the request says nothing of an ACL. canned: the names that there are. Raises S3Error."""
+def of_headers(
+    call: Call, owner: str, bucket_owner: str, canned: Collection[str], current: Grants | None = None
+) -> Grants | None:
+    """None: the request says nothing of an ACL. canned: the names that there are. current: the ACL that is
+    being replaced. Raises S3Error."""
     name = call.environ.get(_CANNED)
     given = [(key, permission) for key, permission in _GRANTS.items() if key in call.environ]
     if name is not None:
@@ -47,7 +53,35 @@ def of_headers(call: Call, owner: str, bucket_owner: str, canned: Collection[str
     if not given:
         return None
     grants = [Grant(permission, grantee) for key, permission in given for grantee in _grantees(call.environ[key])]
-    return _checked(Grants(owner, tuple(dict.fromkeys(grants))))
+    wanted = _checked(Grants(owner, tuple(dict.fromkeys(grants))))
+    check_grantees(call, wanted, current)
+    return wanted
+
+
+def check_grantees(call: Call, wanted: Grants, current: Grants | None) -> None:
+    """Raises S3Error for a new grant to an unknown account: the access would go to any account that gets this name.
+
+    An account is known if it has users or storage. Anonymous clients are not told which accounts exist."""
+    if call.signed is None:
+        return
+    key = call.signed.key
+    prefix = key.account.removesuffix(key.owner)
+    for grantee in sorted(wanted.grantees - GROUPS - (current.grantees if current is not None else set())):
+        name = grantee.partition(":")[0]
+        if not (key.has_account(name) or _has_storage(call, prefix + name)):
+            fields = {"ArgumentName": "CanonicalUser/ID", "ArgumentValue": grantee[:128]}
+            raise S3Error("InvalidArgument", f"Invalid id: there is no account {name[:128]!r}.", fields)
+
+
+def _has_storage(call: Call, account: str) -> bool:
+    """Raises S3Error if the account servers do not respond."""
+    if "/" in account or not account.isprintable() or len(account.encode()) > _ACCOUNT_BYTES_MAX:
+        return False
+    infos: InfoService = call.environ[INFO]
+    info = infos.account(call.environ, account)
+    if not info.exists and info.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
+        raise S3Error("ServiceUnavailable")
+    return info.exists
 
 
 def _grantees(header: str) -> Iterator[str]:
@@ -104,9 +138,10 @@ def _checked(grants: Grants) -> Grants:
 
 
 def shown(grants: Grants) -> Content:
-    """The content of an AccessControlPolicy."""
+    """The content of an AccessControlPolicy. As in AWS, grants to groups come first."""
+    ordered = sorted(grants.grants, key=lambda each: each.grantee not in GROUPS)
     listed: list[tuple[str, Content]] = [
-        ("Grant", [_shown_grantee(each.grantee), ("Permission", each.permission)]) for each in grants.grants
+        ("Grant", [_shown_grantee(each.grantee), ("Permission", each.permission)]) for each in ordered
     ]
     return [("Owner", [("ID", grants.owner), ("DisplayName", grants.owner)]), ("AccessControlList", listed)]
 
