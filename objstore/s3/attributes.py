@@ -36,7 +36,7 @@ def read(call: Call) -> Response:
     if "Checksum" in wanted and checksum is not None:
         content.append(("Checksum", [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]))
     if "ObjectParts" in wanted and UPLOAD_ID in inner:
-        content.append(("ObjectParts", _parts(call, inner, etag, is_listed=checksums.is_chosen(stored))))
+        content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_chosen(stored))))
     if "StorageClass" in wanted:
         content.append(("StorageClass", "STANDARD"))
     if "ObjectSize" in wanted:
@@ -47,22 +47,22 @@ def read(call: Call) -> Response:
     return Response(HTTPStatus.OK, headers, document("GetObjectAttributesResponse", content))
 
 
-def _parts(call: Call, inner: Mapping[str, str], etag: str, *, is_listed: bool) -> list[tuple[str, Content]]:
-    """is_listed: as with AWS, each part is told of only where a client chose a checksum for the object."""
+def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bool) -> list[tuple[str, Content]]:
+    """has_checksums: the client chose a checksum algorithm for the upload, so each part is listed with its own."""
     most = _number(call, "x-amz-max-parts", call.settings.max_parts_listing)
     marker = _number(call, "x-amz-part-number-marker", 0)
     found = Upload(call, inner[UPLOAD_ID], is_authorized=True).parts(marker, most + 1)
     shown, is_truncated = found[:most], 0 < most < len(found)
     content: list[tuple[str, Content]] = [
-        ("PartsCount", int(etag.partition("-")[2] or 0)),
+        ("PartsCount", etags.part_count(etag)),
         ("PartNumberMarker", marker),
         ("NextPartNumberMarker", shown[-1].number if shown else marker),
         ("MaxParts", most),
         ("IsTruncated", is_truncated),
     ]
-    for part in shown if is_listed else ():
+    for part in shown:
         element: list[tuple[str, Content]] = [("PartNumber", part.number), ("Size", part.size)]
-        if part.checksum is not None:
+        if has_checksums and part.checksum is not None:
             element.append((part.checksum.element, part.checksum.value))
         content.append(("Part", element))
     return content

@@ -15,13 +15,14 @@ from objstore.http.subrequest import SubResponse
 from objstore.s3 import checksums, etags, tags
 from objstore.s3.access.new import new_object_headers
 from objstore.s3.actions import parse_copy_source
-from objstore.s3.call import Call
+from objstore.s3.call import Call, written_version
 from objstore.s3.checksums import Checksum
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.documents import Content, document
 from objstore.s3.errors import S3Error
 from objstore.s3.metadata import stored_headers
 from objstore.s3.patience import patient
+from objstore.s3.sharing import claim_for_upload
 from objstore.s3.times import conditional_read, modified, shown_time
 from objstore.wire.object_read import ETAG_IS_AT
 
@@ -162,16 +163,17 @@ def _copied(
         headers["HTTP_X_FRESH_METADATA"] = "true"
     if checksum is not None and checksum.type == checksums.FULL_OBJECT:
         headers[checksums.STORED_KEY] = checksum.stored
-    return call.forward("PUT", query=source.query, headers=headers, condition=condition)
+    answer = call.forward("PUT", query=source.query, headers=headers, condition=condition)
+    if answer.is_success:
+        claim_for_upload(call, headers)
+    return answer
 
 
 def _answer(
     call: Call, source: CopySource, found: Mapping[str, str], answer: SubResponse, checksum: Checksum | None
 ) -> Response:
     inner = answer.headers
-    headers = {"content-type": "application/xml"}
-    if VERSION_ID in inner:
-        headers["x-amz-version-id"] = inner[VERSION_ID]
+    headers = {"content-type": "application/xml", **written_version(inner)}
     if VERSION_ID in found:
         headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
     content: list[tuple[str, Content]] = [

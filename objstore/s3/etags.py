@@ -45,6 +45,12 @@ def etag_of_row(row: Mapping[str, Any]) -> str:
     return str(row["slo_etag"]).strip('"') + _MADE_UP if "slo_etag" in row else text
 
 
+def part_count(etag: str) -> int:
+    """The number of parts in the ETag of a multipart object; 0 for any other ETag."""
+    suffix = etag.partition("-")[2]
+    return int(suffix) if suffix.isascii() and suffix.isdigit() else 0
+
+
 def conditions(environ: Environ) -> dict[str, str]:
     """What makes the conditions of a read S3's; environ keys. If-Match, If-None-Match and If-Range speak of these
     ETags, and beside If-Match no date counts (RFC 9110, 13.1.4)."""

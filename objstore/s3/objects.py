@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+
 from objstore.core.ranges import Span
 from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import UPLOAD_ID
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.http.subrequest import SubResponse
 from objstore.s3 import checksums, etags, tags
 from objstore.s3.access.new import new_object_headers
-from objstore.s3.call import VERSION_ID, Call, query_of_version
+from objstore.s3.call import VERSION_ID, Call, query_of_version, written_version
 from objstore.s3.checksums import Checksum
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.copying import SOURCE_HEADER, copy
 from objstore.s3.errors import S3Error
 from objstore.s3.metadata import shown_headers, stored_headers
+from objstore.s3.multipart.upload import Upload
+from objstore.s3.sharing import claim_for_upload
 from objstore.s3.times import conditional_read, modified
 
 _OVERRIDES = {
@@ -64,16 +71,29 @@ def read(call: Call) -> Response:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
     if inner.get(tags.OF_OBJECT):
         headers["x-amz-tagging-count"] = str(tags.number(inner))
-    if checksums.STORED in inner and "HTTP_X_AMZ_CHECKSUM_MODE" in call.environ and answer.status == HTTPStatus.OK:
-        checksum = Checksum.load(inner[checksums.STORED])
-        if checksum is not None:
-            headers.update(checksum.headers)
+    checksum = Checksum.load(inner.get(checksums.STORED, "")) if "HTTP_X_AMZ_CHECKSUM_MODE" in call.environ else None
+    if checksum is not None and answer.status == HTTPStatus.OK:
+        headers.update(checksum.headers)
+    elif checksum is not None and part is not None and answer.status == HTTPStatus.PARTIAL_CONTENT:
+        headers.update(_checksum_of_part(call, inner, int(part), checksum))
     status = answer.status
     if part is not None and status == HTTPStatus.OK:
         status = _only_part(part, answer, headers)
     if call.query:
         _override(call, headers)
     return Response(status, headers, answer.body)
+
+
+def _checksum_of_part(call: Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
+    """The checksum headers for one part: the object's checksum type, and the part's own value if it can be read."""
+    count = etags.part_count(etags.etag_of(inner))
+    part = None
+    if UPLOAD_ID in inner:
+        with suppress(S3Error):  # The body is already open, and the read does not depend on the checksum.
+            part = Upload(call, inner[UPLOAD_ID], is_authorized=True).completed_part(position, count)
+    if part is None or part.checksum is None or str(part.size) != inner.get("content-length"):
+        return {f"{checksums.HEADER}type": whole.type}
+    return replace(part.checksum, type=whole.type).headers
 
 
 def _only_part(number: str, answer: SubResponse, headers: dict[str, str]) -> int:
@@ -116,10 +136,8 @@ def put(call: Call) -> Response:
     if not answer.is_success:
         raise call.failure(answer)
     answer.discard()
-    inner = answer.headers
-    shown = {"etag": f'"{call.stored_etag(answer, md5)}"'}
-    if VERSION_ID in inner:
-        shown["x-amz-version-id"] = inner[VERSION_ID]
+    claim_for_upload(call, headers)
+    shown = {"etag": f'"{call.stored_etag(answer, md5)}"', **written_version(answer.headers)}
     if call.payload is not None and call.payload.checksum is not None:
         shown.update(call.payload.checksum.headers)
     return Response(HTTPStatus.OK, shown)

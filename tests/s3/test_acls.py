@@ -5,6 +5,8 @@ Buckets are made with x-amz-object-ownership: ObjectWriter, without which AWS ta
 
 import pytest
 
+from tests.s3.test_multipart import Upload
+
 pytestmark = pytest.mark.cluster
 
 TAKES_ACLS = {"x-amz-object-ownership": "ObjectWriter"}
@@ -94,10 +96,10 @@ def test_who_writes_to_a_bucket(opened, who):
 def test_what_a_canned_acl_says(opened, main):
     acl, path = opened
     answer = main.get(f"{path}?acl")
-    assert grants(answer) == [("FULL_CONTROL", owner(answer)), *ACLS[acl]]
+    assert grants(answer) == [*ACLS[acl], ("FULL_CONTROL", owner(answer))]
     for each, expected in ACLS.items():
         answer = main.get(f"{path}/{each}?acl")
-        assert grants(answer) == [("FULL_CONTROL", owner(answer)), *expected]
+        assert grants(answer) == [*expected, ("FULL_CONTROL", owner(answer))]
 
 
 def test_nobody_else_sees_or_sets_an_acl(opened, who):
@@ -171,6 +173,7 @@ def test_one_permission_on_an_object(main, alt, alt_id, made, permission):
     [
         ({"x-amz-acl": "public-ready"}, "InvalidArgument"),
         ({"x-amz-grant-read": "uri=http://example.com/everybody"}, "InvalidArgument"),
+        ({"x-amz-grant-read": "id=no-such-account"}, "InvalidArgument"),
         ({"x-amz-acl": "private", "x-amz-grant-read": f"uri={ALL}"}, "InvalidRequest"),
     ],
 )
@@ -179,6 +182,22 @@ def test_headers_that_are_no_acl(main, made, headers, code):
     for target in (f"{path}?acl", f"{path}/o"):
         assert main.put(target, headers=headers).code == code
     assert main.get(f"{path}/o").status == 404
+
+
+@pytest.mark.parametrize(
+    "grantee", ["no-such-account", "no-such-account:ann", "a/b", "x" * 300], ids=lambda id: id[:20]
+)
+def test_a_document_cannot_grant_to_an_unknown_account(main, made, grantee):
+    path = made()
+    before = main.get(f"{path}?acl")
+    document = before.body.replace(
+        b"</AccessControlList>",
+        b'<Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser"><ID>'
+        + f"{grantee}</ID></Grantee><Permission>READ</Permission></Grant></AccessControlList>".encode(),
+    )
+    answer = main.put(f"{path}?acl", document)
+    assert (answer.status, answer.code) == (400, "InvalidArgument")
+    assert grants(main.get(f"{path}?acl")) == grants(before)
 
 
 def test_an_object_written_again_is_private_again(main, nobody, made):
@@ -250,6 +269,27 @@ def test_ownership_controls(main, made, ownership):
     assert main.get(f"{path}?ownershipControls").texts("Rule/ObjectOwnership") == [ownership]
     assert main.delete(f"{path}?ownershipControls").status == 204
     assert main.get(f"{path}?ownershipControls").code == "OwnershipControlsNotFoundError"
+
+
+@pytest.mark.parametrize(
+    ("ownership", "headers", "is_writers"),
+    [
+        ("ObjectWriter", {}, True),
+        ("ObjectWriter", {"x-amz-acl": "bucket-owner-full-control"}, True),
+        ("BucketOwnerPreferred", {}, True),
+        ("BucketOwnerPreferred", {"x-amz-acl": "bucket-owner-full-control"}, False),
+    ],
+    ids=["writer", "writer-grants", "preferred", "preferred-gives-away"],
+)
+def test_who_owns_the_multipart_upload_of_another_account(main, alt, alt_id, made, ownership, headers, is_writers):
+    path = made(x_amz_object_ownership=ownership, x_amz_acl="public-read-write")
+    expected = alt_id if is_writers else owner(main.get(f"{path}?acl"))
+    upload = Upload(alt, f"{path}/o", headers)
+    upload.put(1, b"x")
+    for listing, prefix in ((main.get(f"{path}?uploads"), "Upload/"), (main.get(f"{path}/o?uploadId={upload.id}"), "")):
+        assert (listing.texts(f"{prefix}Initiator/ID"), listing.texts(f"{prefix}Owner/ID")) == ([alt_id], [expected])
+    assert upload.complete().status == 200
+    assert owner((alt if is_writers else main).get(f"{path}/o?acl")) == expected
 
 
 def test_a_bucket_whose_owner_owns_everything_takes_no_acls(main, new_name):

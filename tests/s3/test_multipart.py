@@ -1,6 +1,8 @@
 """Multipart uploads: parts, what is made of them, and what is refused."""
 
+from base64 import b64encode
 from hashlib import md5
+from zlib import crc32
 
 import pytest
 
@@ -25,9 +27,11 @@ class Upload:
             self.parts[number] = answer.headers.get("etag") or answer.xml.findtext("ETag")
         return answer
 
-    def complete(self, parts=None, headers=None):
+    def complete(self, parts=None, headers=None, checksums=None):
+        """checksums: CRC32 values by part number."""
+        stated = {number: f"<ChecksumCRC32>{value}</ChecksumCRC32>" for number, value in (checksums or {}).items()}
         listed = "".join(
-            f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+            f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag>{stated.get(number, '')}</Part>"
             for number, etag in (parts or sorted(self.parts.items()))
         )
         body = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>".encode()
@@ -169,6 +173,29 @@ def test_the_checksum_that_was_asked_for(main, key, algorithm):
     attributes = main.get(f"{key}?attributes", {"x-amz-object-attributes": "Checksum,ObjectParts,ObjectSize,ETag"})
     assert attributes.texts(f"Checksum/Checksum{algorithm}") == [value]
     assert attributes.texts("ObjectParts/PartsCount") == ["1"] and attributes.texts("ObjectSize") == ["1"]
+
+
+@pytest.mark.parametrize(("numbers", "type_"), [((1, 2), "COMPOSITE"), ((2, 7), "FULL_OBJECT")], ids=["1-2", "2-7"])
+def test_a_part_is_read_with_its_own_checksum(main, key, numbers, type_):
+    upload = Upload(main, key, {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": type_})
+    values = [b64encode(crc32(body).to_bytes(4, "big")).decode() for body in (FIRST, LAST)]
+    for number, body, value in zip(numbers, (FIRST, LAST), values, strict=True):
+        assert upload.put(number, body, {"x-amz-checksum-crc32": value}).status == 200
+    assert upload.complete(checksums=dict(zip(numbers, values, strict=True))).status == 200
+    for position, value in enumerate(values, 1):
+        headers = main.get(f"{key}?partNumber={position}", {"x-amz-checksum-mode": "ENABLED"}).headers
+        assert (headers.get("x-amz-checksum-crc32"), headers.get("x-amz-checksum-type")) == (value, type_)
+    assert "x-amz-checksum-type" not in main.head(f"{key}?partNumber=2").headers
+
+
+def test_attributes_list_parts_that_have_no_checksum(main, key, upload):
+    upload.put(1, b"xyz")
+    upload.complete()
+    attributes = main.get(f"{key}?attributes", {"x-amz-object-attributes": "ObjectParts"})
+    assert [(each.tag, each.text) for each in attributes.xml.find("ObjectParts/Part")] == [
+        ("PartNumber", "1"),
+        ("Size", "3"),
+    ]
 
 
 def test_others_neither_begin_nor_see_uploads(alt, nobody, key, upload):

@@ -5,6 +5,8 @@ from base64 import b64encode
 
 import pytest
 
+from tests.s3.test_multipart import Upload
+
 pytestmark = pytest.mark.cluster
 
 HISTORIES = {
@@ -70,6 +72,19 @@ def test_a_history_is_listed_and_uncovered_version_by_version(main, empty_bucket
         versions = versions[1:]
         assert shown(main, empty_bucket) == versions
     assert main.get(f"{empty_bucket}/k").code == "NoSuchKey"
+
+
+@pytest.mark.parametrize(("state", "has_id"), [("Enabled", True), ("Suspended", False)])
+def test_a_write_returns_a_version_id_only_while_versioning_is_enabled(main, empty_bucket, state, has_id):
+    do(main, empty_bucket, ["Enabled", state])
+    upload = Upload(main, f"{empty_bucket}/parts")
+    upload.put(1, b"a")
+    written = [
+        main.put(f"{empty_bucket}/k", b"a"),
+        main.put(f"{empty_bucket}/copy", headers={"x-amz-copy-source": f"{empty_bucket}/k"}),
+        upload.complete(),
+    ]
+    assert [(each.status, "x-amz-version-id" in each.headers) for each in written] == [(200, has_id)] * 3
 
 
 def test_a_delete_marker_is_no_object(main, empty_bucket):

@@ -14,7 +14,7 @@ from objstore.http.environ import Hidden
 from objstore.s3.call import Call
 from objstore.s3.documents import Content
 from objstore.s3.multipart.checksum_kind import ChecksumKind
-from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, rows_of
+from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, Parties, rows_of
 
 _SWIFTS_MARKER = re.compile(r"(.+)/([A-Za-z0-9_=-]{48})", re.DOTALL).fullmatch
 _SWIFTS_PART = re.compile(r"(.+/[A-Za-z0-9_=-]{48}/)[0-9]+", re.DOTALL).fullmatch
@@ -28,6 +28,7 @@ class Begun(NamedTuple):
     upload: str = ""
     modified: str = ""
     kind: ChecksumKind | None = None
+    parties: Parties = Parties()
 
 
 def own_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
@@ -40,7 +41,9 @@ def own_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) ->
             parsed = parse_upload(row["name"])
             if parsed is not None:
                 kind = split(row["hash"])[1].get(CHECKSUM_PARAMETER, "").replace("/", "; ")
-                yield Begun(parsed[1], parsed[2], row["last_modified"], ChecksumKind.load(kind))
+                yield Begun(
+                    parsed[1], parsed[2], row["last_modified"], ChecksumKind.load(kind), Parties.load(row["hash"])
+                )
         if not rows:
             return
         marker = rows[-1]["name"]

@@ -25,7 +25,7 @@ from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.runtime.several import several
 from objstore.s3 import checksums
-from objstore.s3.call import VERSION_ID, Call
+from objstore.s3.call import VERSION_ID, Call, written_version
 from objstore.s3.checksums import Checksum
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.documents import Content, document, parsed, text_in
@@ -307,9 +307,7 @@ def _answer(call: Call, result: _Result) -> Response:
     ]
     if result.checksum is not None:
         content += [(result.checksum.element, result.checksum.value), ("ChecksumType", result.checksum.type)]
-    headers = {"content-type": "application/xml"}
-    if result.version:
-        headers["x-amz-version-id"] = result.version
+    headers = {"content-type": "application/xml", **written_version({VERSION_ID: result.version or "null"})}
     return Response(HTTPStatus.OK, headers, document("CompleteMultipartUploadResult", content))
 
 

@@ -23,7 +23,7 @@ from objstore.s3.listings import limit_of
 from objstore.s3.multipart.begun import kind_elements
 from objstore.s3.multipart.checksum_kind import ChecksumKind
 from objstore.s3.multipart.policy_values import continued_upload
-from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, Upload, kind_of
+from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, KIND, Parties, Upload, kind_of
 from objstore.s3.patience import patient
 from objstore.s3.payload import Payload
 from objstore.s3.times import modified, shown_time
@@ -169,18 +169,17 @@ def _span(call: Call, size: int) -> Span:
 
 def list_parts(call: Call) -> Response:
     upload = Upload.of(call)
-    kind = kind_of(upload.begun())
+    begun = upload.begun()
+    kind = kind_of(begun)
     most = limit_of(call, "max-parts", call.settings.max_parts_listing)
     marker = limit_of(call, "part-number-marker", PART_NUMBER_MAX) if call.query.get("part-number-marker") else 0
     found = upload.current_parts(marker, most + 1)
     shown, is_truncated = found[:most], 0 < most < len(found)
-    owner = [("ID", call.owner), ("DisplayName", call.owner)]
     content: list[tuple[str, Content]] = [
         ("Bucket", call.bucket),
         ("Key", call.key),
         ("UploadId", upload.id),
-        ("Initiator", owner),
-        ("Owner", owner),
+        *Parties.load(begun.get(KIND, "")).elements(call.owner),
         ("StorageClass", "STANDARD"),
         ("PartNumberMarker", marker),
         ("NextPartNumberMarker", shown[-1].number if shown else marker),

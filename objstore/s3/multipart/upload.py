@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
+from urllib.parse import quote, unquote
 
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.row_etag import split
@@ -36,12 +37,13 @@ from objstore.runtime.several import several
 from objstore.s3 import checksums
 from objstore.s3.call import Call
 from objstore.s3.checksums import Checksum
+from objstore.s3.documents import Content
 from objstore.s3.errors import S3Error
 from objstore.s3.listings import LISTING_BYTES_MAX
 from objstore.s3.multipart.checksum_kind import ChecksumKind
 
 KIND = "x-object-sysmeta-objstore-upload"
-"""On what says that an upload has begun: the checksum that its object will have."""
+"""On what says that an upload has begun: the checksum that its object will have, and its Parties."""
 _ASKED_AT_ONCE = _DELETED_AT_ONCE = 8
 CHECKSUM_PARAMETER = "checksum"
 """Of the row of a part: <algorithm>:<base64>; of the row of an upload: its KIND, with `/` for what follows."""
@@ -171,6 +173,14 @@ class Upload:
         )
         return [part for part in current if part is not None]
 
+    def completed_part(self, position: int, count: int) -> Part | None:
+        """The part at a position, counted from 1, of a completed upload with `count` parts. The client may have skipped
+        part numbers. Returns None while unused parts still make the position ambiguous. Raises S3Error."""
+        if not self.parts(count, 1):
+            return self.part(position)
+        listed = self.parts()
+        return self.part(listed[position - 1].number) if position <= len(listed) == count else None
+
     def note_replacement(self, number: int, checksum: Checksum | None) -> None:
         """Before a part is stored: where there is one with another checksum, its row may be late, which is noted. Of
         two that come at the same time nobody notes it. Raises S3Error."""
@@ -240,6 +250,30 @@ class Upload:
         checksum = Checksum.load(headers.get(checksums.STORED, ""))
         modified = Timestamp.parse(headers["x-timestamp"]).isoformat
         return Part(number, headers["etag"].strip('"'), int(headers["content-length"]), modified, checksum)
+
+
+class Parties(NamedTuple):
+    """The account that began an upload and the one that will own its object. "" stands for the bucket's owner."""
+
+    initiator: str = ""
+    owner: str = ""
+
+    @classmethod
+    def load(cls, text: str) -> Parties:
+        """text: the upload's KIND header, or the hash of its row."""
+        parameters = split(text)[1]
+        return cls(*(unquote(parameters.get(name, "")) for name in cls._fields))
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """What is added to the upload's KIND header and to its row."""
+        return {name: quote(account, safe="") for name, account in self._asdict().items() if account}
+
+    def elements(self, bucket_owner: str) -> list[tuple[str, Content]]:
+        return [
+            (name, [("ID", account or bucket_owner), ("DisplayName", account or bucket_owner)])
+            for name, account in (("Initiator", self.initiator), ("Owner", self.owner))
+        ]
 
 
 def kind_of(headers: Mapping[str, str]) -> ChecksumKind | None:

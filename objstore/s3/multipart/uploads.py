@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from heapq import merge
 from itertools import islice
 from urllib.parse import quote
 
+from objstore.core.bucket_access import OBJECT_ACL
+from objstore.core.grants import stored_grants
 from objstore.core.headers import environ_key
 from objstore.core.row_etag import joined
 from objstore.core.uploads import new_id
@@ -24,8 +26,9 @@ from objstore.s3.metadata import stored_headers
 from objstore.s3.multipart import policy_values
 from objstore.s3.multipart.begun import Begun, kind_elements, own_uploads, swifts_uploads
 from objstore.s3.multipart.checksum_kind import ChecksumKind
-from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, KIND, Upload
+from objstore.s3.multipart.upload import CHECKSUM_PARAMETER, KIND, Parties, Upload
 from objstore.s3.objects import check_storage_class
+from objstore.s3.sharing import claim_for_upload
 from objstore.s3.times import shown_time
 from objstore.wire.container_update import ROW_ETAG
 
@@ -41,17 +44,26 @@ def create(call: Call) -> Response:
     upload = Upload(call, new_id(SystemClock().now(), os.urandom(8)))
     headers = policy_values.stored_headers(call)
     headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
-    headers[environ_key(KIND)] = kind.stored
-    headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/")})
+    parties = _parties(call, headers).parameters
+    headers[environ_key(KIND)] = joined(kind.stored, parties)
+    headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties})
     answer = call.forward("PUT", headers=headers, facts=upload.place(upload.name))
     if not answer.is_success:
         raise call.failure(answer)
     answer.discard()
+    claim_for_upload(call, headers)
     shown = dict(XML)
     if kind.is_chosen:
         shown |= {"x-amz-checksum-algorithm": kind.algorithm.upper(), "x-amz-checksum-type": kind.type}
     content = [("Bucket", call.bucket), ("Key", call.key), ("UploadId", upload.id)]
     return Response(HTTPStatus.OK, shown, document("InitiateMultipartUploadResult", content))
+
+
+def _parties(call: Call, headers: Mapping[str, str]) -> Parties:
+    """headers: what the object will be stored with, as environ keys."""
+    grants = stored_grants(headers.get(environ_key(OBJECT_ACL), ""))
+    accounts = (call.signed.key.owner if call.signed is not None else "", grants.owner if grants is not None else "")
+    return Parties(*("" if account == call.owner else account for account in accounts))
 
 
 def abort(call: Call) -> Response:
@@ -87,12 +99,10 @@ def list_uploads(call: Call) -> Response:
 
 
 def _element(call: Call, begun: Begun, key: str) -> Content:
-    owner = [("ID", call.owner), ("DisplayName", call.owner)]
     return [
         ("Key", key),
         ("UploadId", begun.upload),
-        ("Initiator", owner),
-        ("Owner", owner),
+        *begun.parties.elements(call.owner),
         ("StorageClass", "STANDARD"),
         ("Initiated", shown_time(begun.modified)),
         *kind_elements(begun.kind),
