@@ -30,6 +30,7 @@ from objstore.s3.failures import failed
 from objstore.s3.query import query_of
 from objstore.s3.routes import check_headers, operation_of
 from objstore.s3.settings import S3Settings
+from objstore.s3.sharing import SwiftSharing
 from objstore.s3.storage_tags import StorageTags
 from objstore.s3.target import bucket_of_host, is_bucket_name, is_taken, target_of
 
@@ -42,7 +43,7 @@ _NO_ROUTE = title(NO_ROUTE)
 class S3:
     def __init__(self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None) -> None:
         self._app = app
-        self._others = StorageTags(app, settings)
+        self._others = SwiftSharing(StorageTags(app, settings))
         self._settings = settings
         self._clock = clock or SystemClock()
         self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
