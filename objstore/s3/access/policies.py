@@ -13,6 +13,7 @@ from objstore.s3.access.settings import access_of, authorized_info, store_text
 from objstore.s3.call import Call
 from objstore.s3.documents import document
 from objstore.s3.errors import S3Error
+from objstore.s3.sharing import require_name
 
 
 def put(call: Call) -> Response:
@@ -30,6 +31,7 @@ def put(call: Call) -> Response:
     _check_denied_accounts(call, policy)
     if policy.is_public and BLOCK_PUBLIC_POLICY in access_of(call, info).blocks:
         raise S3Error("AccessDenied", "Public policies are blocked in this bucket.")
+    require_name(call, [name for each in policy.statements if each.allows for name in each.principals])
     store_text(call, POLICY, text, info)
     return Response(HTTPStatus.NO_CONTENT)
 
