@@ -17,6 +17,8 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.place import Place, segments_container
 from objstore.core.acl import LISTINGS, REFERRER
+from objstore.core.bucket_naming import HEADER as NAMING_HEADER
+from objstore.core.bucket_naming import Naming
 
 EXAMPLE = """\
 example:
@@ -106,7 +108,7 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
     if is_add and arguments.public:
         _warn(container, arguments, terminal)
     change = _added if is_add else _revoked
-    _apply(account, container, lambda rights: change(rights, arguments))
+    naming = _apply(account, container, lambda rights: change(rights, arguments), always_posts=is_add)
     segments = segments_container(container)
     if account.head(f"/{segments}") is not None:
         _apply(account, segments, lambda rights: change(rights, arguments))
@@ -115,6 +117,9 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
             terminal.say(printable(f"{name} reads it with: objstore ls --account {account.name} {arguments.place}"))
         if arguments.public:
             terminal.say(f"{account.session.storage_url}/{container}")
+        for known in Naming:
+            if known.value == naming and known.problem(container):
+                terminal.complain(printable(f"shared through the Swift API only. {known.problem(container)}"))
     return OK
 
 
@@ -145,16 +150,21 @@ def _revoked(rights: Rights, arguments: argparse.Namespace) -> Rights:
     return Rights(read, tuple(entry for entry in rights.write if entry not in gone))
 
 
-def _apply(account: Account, container: str, change: Callable[[Rights], Rights]) -> None:
-    """Read, change, write; and look whether it stands there, because somebody else may have done the same."""
-    for _ in range(_TRIES):
+def _apply(account: Account, container: str, change: Callable[[Rights], Rights], *, always_posts: bool = False) -> str:
+    """Changes the ACLs and reads them back, because another client may be changing them too.
+
+    always_posts: also send unchanged ACLs, which makes the server claim the S3 bucket name if it has not yet.
+    Returns what the server reported about that name, or ""."""
+    naming = ""
+    for attempt in range(_TRIES):
         before = Rights.of(_headers(account, container))
         wanted = change(before)
-        if wanted == before:
-            return
-        account.post(f"/{container}", wanted.headers())
+        if wanted == before and not (always_posts and attempt == 0):
+            return naming
+        naming = account.post(f"/{container}", wanted.headers()).headers.get(NAMING_HEADER, "")
     if change(Rights.of(_headers(account, container))) != Rights.of(_headers(account, container)):
         raise CommandError(f"{container}: somebody else is changing its rights; do it again", code=FAILED)
+    return naming
 
 
 def _headers(account: Account, container: str) -> Mapping[str, str]:

@@ -149,7 +149,7 @@ export class Account {
      * @param {Record<string, string>} headers
      */
     async change(container, headers) {
-        await this.ask("POST", container, { headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, wireText(value)])) });
+        return this.ask("POST", container, { headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, wireText(value)])) });
     }
 
     /**

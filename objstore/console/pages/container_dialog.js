@@ -1,11 +1,16 @@
 // One container: who may read and write it, how much it takes, and whether it keeps earlier versions.
 
-import { commandNote, openForm } from "./dialogs.js";
+import { commandNote, openDialog, openForm } from "./dialogs.js";
 import { quoted } from "./administration.js";
 import { element, nameOf } from "./dom.js";
 
 const EVERYBODY = [".r:*", ".rlistings"];
 const MIB = 1024 * 1024;
+/** Why S3 clients of other accounts cannot reach a shared container, by the result that the server reports. */
+const NAMING_PROBLEMS = new Map([
+    ["taken", "Another account has an S3 bucket with this name, so other accounts reach this container only through the Swift API."],
+    ["unavailable", "Too few servers responded to claim the S3 bucket name. Share the container again later."],
+]);
 
 /**
  * Raises RequestError, when its settings cannot be read.
@@ -56,6 +61,12 @@ export async function openContainer(account, container) {
         ],
         action: "Save",
         isReady: () => (command.update(), changes().length > 0),
-        run: () => account.change(container, Object.fromEntries(changes())),
+        run: async () => {
+            const response = await account.change(container, Object.fromEntries(changes()));
+            const problem = NAMING_PROBLEMS.get(response.headers.get("x-objstore-bucket-name") ?? "");
+            if (problem) {
+                openDialog("Shared, but not through S3", element("p", {}, nameOf(container, "whole")), element("p", {}, problem));
+            }
+        },
     });
 }
