@@ -113,12 +113,13 @@ class Page:
         """The page after marker that the client's parameters ask for. Raises S3Error."""
         most = limit_of(call, "max-keys", min(call.settings.max_bucket_listing, _ROWS_MAX - 1))
         is_encoded = is_url_encoded(call)
+        prefix, delimiter = call.query.get("prefix", ""), call.query.get("delimiter", "")
         # Asked even where nothing is wanted: whether the client may list, and whether there is a bucket.
         parameters = {
             "limit": str(max(most, 1) + 1),
-            "marker": marker,
-            "prefix": call.query.get("prefix", ""),
-            "delimiter": call.query.get("delimiter", ""),
+            "marker": common_prefix(marker, prefix, delimiter) or marker,
+            "prefix": prefix,
+            "delimiter": delimiter,
         }
         query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
         answer = call.ask("GET", query=f"format=json&{query}", facts={keys.TAKES_ROWS: True})
@@ -157,6 +158,15 @@ class Page:
         text = "".join([element(name, value) for name, value in head] + contents + prefixes)
         body = f'{HEAD}<ListBucketResult xmlns="{NAMESPACE}">{text}</ListBucketResult>'.encode()
         return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
+
+
+def common_prefix(key: str, prefix: str, delimiter: str) -> str:
+    """The common prefix that a listing shows in place of a key; "" for none.
+
+    S3 lists only the common prefixes that sort after the marker. A marker inside one therefore skips all of it, whereas
+    the Swift API skips only a common prefix that equals the marker."""
+    end = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
+    return "" if end < 0 else key[: end + len(delimiter)]
 
 
 def limit_of(call: Call, name: str, most: int) -> int:

@@ -17,7 +17,7 @@ from objstore.s3.call import Call
 from objstore.s3.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
 from objstore.s3.errors import S3Error, unserved
 from objstore.s3.etags import etag_of_row
-from objstore.s3.listings import is_url_encoded, limit_of
+from objstore.s3.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.times import shown_time
 
 _ENABLED = "X-Versions-Enabled"
@@ -66,8 +66,10 @@ def list_versions(call: Call) -> Response:
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     most = limit_of(call, "max-keys", call.settings.max_bucket_listing)
     is_encoded = is_url_encoded(call)
-    position = _position(call, key_marker) if id_marker == _NULL else id_marker or ""
-    rows = _rows(call, max(most, 1) + 1, prefix, marker=key_marker, version_marker=position, delimiter=delimiter)
+    marker, position = common_prefix(key_marker, prefix, delimiter), ""
+    if not marker:
+        marker, position = key_marker, _position(call, key_marker) if id_marker == _NULL else id_marker or ""
+    rows = _rows(call, max(most, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter)
     page = rows[:most]
     is_truncated = 0 < most < len(rows)
 

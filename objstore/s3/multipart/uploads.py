@@ -21,7 +21,7 @@ from objstore.s3 import tags
 from objstore.s3.access.new import new_object_headers
 from objstore.s3.call import Call
 from objstore.s3.documents import Content, document
-from objstore.s3.listings import is_url_encoded, limit_of
+from objstore.s3.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.metadata import stored_headers
 from objstore.s3.multipart import policy_values
 from objstore.s3.multipart.begun import Begun, kind_elements, own_uploads, swifts_uploads
@@ -111,21 +111,14 @@ def _element(call: Call, begun: Begun, key: str) -> Content:
 
 def _listed(call: Call, prefix: str, delimiter: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
     """Uploads behind the markers, in order, those of a common prefix as one that has no id."""
-    # The page before may have ended with a common prefix.
-    common = key_marker if _common(key_marker, prefix, delimiter) == key_marker else ""
+    common = common_prefix(key_marker, prefix, delimiter)
     for begun in merge(
         own_uploads(call, prefix, key_marker, upload_marker), swifts_uploads(call, prefix, key_marker, upload_marker)
     ):
         if common and begun.key.startswith(common):
             continue
-        common = _common(begun.key, prefix, delimiter)
+        common = common_prefix(begun.key, prefix, delimiter)
         yield Begun(common) if common else begun
-
-
-def _common(key: str, prefix: str, delimiter: str) -> str:
-    """The common prefix that a key is part of; "" for none."""
-    end = key.find(delimiter, len(prefix)) if delimiter else -1
-    return "" if end < 0 else key[: end + len(delimiter)]
 
 
 OPERATIONS = {
