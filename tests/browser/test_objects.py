@@ -250,6 +250,18 @@ def test_a_container_is_shared_limited_and_told_to_keep_versions(owner, user, as
     assert owner.complaints() == []
 
 
+def test_sharing_warns_when_the_bucket_name_is_taken(owner, ask, cluster):
+    admin = cluster.login()
+    public = {"X-Auth-Token": admin.token, "X-Container-Read": ".r:*"}
+    assert cluster.raw_request("PUT", f"{admin.path}/holidays", headers=public)[0] == 201
+    ask("PUT", "/holidays")
+    owner.goes_to("#/in/holidays")
+    owner.presses("Settings")
+    owner.ticks("Everybody may read it, without logging in")
+    owner.presses("Save")
+    owner.sees("Another account has an S3 bucket with this name")
+
+
 def test_a_large_file_goes_in_pieces_which_are_sent_once_and_go_with_it(owner, ask, tmp_path):
     data = bytes(range(256)) * 20_000
     (tmp_path / "film").write_bytes(data)
