@@ -151,15 +151,15 @@ class Client:
 
     def empty(self, bucket: str) -> None:
         """Delete every object of a bucket, with all versions where the endpoint has them."""
-        previous = b""
+        deleted: set[tuple[str, str]] = set()
         while (page := self.get(bucket, versions="", encoding_type="url")).status == 200:
             found = [each for each in page.xml if each.tag in ("Version", "DeleteMarker")]
             if not found:
                 return
-            assert page.body != previous, f"deleted versions are still listed: {page}"
-            previous = page.body
             for each in found:
                 key, version = unquote_plus(each.findtext("Key") or ""), each.findtext("VersionId") or ""
+                assert (key, version) not in deleted, f"a deleted version is still listed: {page}"
+                deleted.add((key, version))
                 answer = self.delete(f"{bucket}/{quoted(key)}?versionId={quoted(version)}")
                 assert answer.status == 204, answer
         for key in self.keys(bucket):

@@ -2,6 +2,7 @@
 
     pytest tests/s3                                                     starts a cluster for the whole run
     python -m tests.s3 http://host:port --access KEY --secret SECRET    the same for another endpoint
+    python -m tests.s3 --minio PROGRAM                                  the same for a MinIO that it starts
 
 main may make buckets; alt is a user of another account, nobody is anonymous.
 """
@@ -15,7 +16,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from tests.s3 import differences
 from tests.s3.client import Client
+from tests.s3.minio import running_minio
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
 
@@ -26,10 +29,47 @@ _numbers = itertools.count(1)
 def pytest_addoption(parser):
     group = parser.getgroup("s3", "the endpoint of tests/s3")
     group.addoption("--s3-endpoint", default=None, help="http://host:port; without it a cluster of ours is started")
+    group.addoption("--s3-minio", default=None, help="a MinIO server program, which is started instead of a cluster")
+    group.addoption("--s3-peer", default=None, choices=["minio"], help="what --s3-endpoint is, if it is a known peer")
     group.addoption("--s3-domain", default="localhost", help="whose subdomains name buckets")
     group.addoption("--s3-page", default=None, help="write what is served to this file, in Markdown")
     for user in USERS:
         group.addoption(f"--s3-{user}", default=None, help=f"ACCESS,SECRET of {user}")
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", f"{differences.MARK}: MinIO behaves differently (tests/s3/differences.py)")
+
+
+def _is_minio(config):
+    return config.getoption("--s3-minio") is not None or config.getoption("--s3-peer") == "minio"
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config, items):
+    """Runs before -k deselects anything. A single case that is named on the command line hides the other cases."""
+    if _is_minio(config) and not any("[" in each for each in config.args) and (unused := differences.unused(items)):
+        raise pytest.UsageError(f"records of differences that cover no test: {unused}")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    report = yield
+    difference = differences.difference_of(item) if _is_minio(item.config) else None
+    if difference is not None:
+        differences.judge(difference, call, report)
+    return report
+
+
+@pytest.fixture(scope="package")
+def is_minio(request):
+    return _is_minio(request.config)
+
+
+@pytest.fixture(scope="package")
+def is_ours(request):
+    """Whether the suite has started its own cluster."""
+    return request.config.getoption("--s3-endpoint") is None and request.config.getoption("--s3-minio") is None
 
 
 @pytest.fixture(scope="package")
@@ -39,6 +79,12 @@ def endpoint(request, tmp_path_factory):
     if given is not None:
         parts = urlsplit(given)
         yield parts.hostname, parts.port or 80
+        return
+    program = request.config.getoption("--s3-minio")
+    if program is not None:
+        domain = request.config.getoption("--s3-domain")
+        with running_minio(program, tmp_path_factory.mktemp("minio"), USERS["main"], domain) as address:
+            yield address
         return
     # What several copies change is no matter of the API.
     cluster = Cluster(tmp_path_factory.mktemp("s3") / "cluster", nodes=1, replicas=1, reads_drives=True)
@@ -53,6 +99,8 @@ def endpoint(request, tmp_path_factory):
 
 def _client(request, endpoint, user):
     given = request.config.getoption(f"--s3-{user}")
+    if given is None and user != "main" and _is_minio(request.config):
+        pytest.skip("MinIO has only one account")
     if given is None and request.config.getoption("--s3-endpoint") is not None:
         pytest.skip(f"needs --s3-{user}")
     return Client(endpoint, Signer(*(given.split(",", 1) if given else USERS[user])))

@@ -5,9 +5,13 @@ Buckets are made with x-amz-object-ownership: ObjectWriter, without which AWS ta
 
 import pytest
 
+from tests.s3.differences import minio_differs
 from tests.s3.test_multipart import Upload
 
 pytestmark = pytest.mark.cluster
+
+NO_ACLS = "MinIO does not implement ACLs: it ignores or refuses them. The API reference describes them all."
+NO_CONTROLS = "MinIO has neither object ownership nor the public access block. The API reference describes both."
 
 TAKES_ACLS = {"x-amz-object-ownership": "ObjectWriter"}
 ALL, KNOWN = (f"http://acs.amazonaws.com/groups/global/{name}" for name in ("AllUsers", "AuthenticatedUsers"))
@@ -70,6 +74,7 @@ def status(is_allowed):
 
 
 @pytest.mark.parametrize("acl", ACLS)
+@minio_differs("403 == 200", NO_ACLS, cases="nobody-public")
 def test_who_reads_an_object(opened, who, acl):
     """Its own ACL decides, whatever the bucket's says."""
     name, client = who
@@ -78,6 +83,7 @@ def test_who_reads_an_object(opened, who, acl):
     assert answer.status == client.head(f"{opened[1]}/{acl}").status
 
 
+@minio_differs("403 == 200", NO_ACLS, cases="^public.*nobody")
 def test_who_lists_a_bucket(opened, who):
     (acl, path), (name, client) = opened, who
     expected = status(acl.startswith("public") or (acl, name) == ("authenticated-read", "alt"))
@@ -85,6 +91,7 @@ def test_who_lists_a_bucket(opened, who):
     assert client.get(f"{path}/gone").status == (404 if expected == 200 else 403)
 
 
+@minio_differs("403 == 200", NO_ACLS, cases="write-nobody")
 def test_who_writes_to_a_bucket(opened, who):
     (acl, path), (name, client) = opened, who
     is_allowed = acl == "public-read-write"
@@ -93,6 +100,7 @@ def test_who_writes_to_a_bucket(opened, who):
     assert client.delete(path).status == 403
 
 
+@minio_differs("FULL_CONTROL', None", NO_ACLS)
 def test_what_a_canned_acl_says(opened, main):
     acl, path = opened
     answer = main.get(f"{path}?acl")
@@ -177,6 +185,7 @@ def test_one_permission_on_an_object(main, alt, alt_id, made, permission):
         ({"x-amz-acl": "private", "x-amz-grant-read": f"uri={ALL}"}, "InvalidRequest"),
     ],
 )
+@minio_differs("== 'Invalid", NO_ACLS)
 def test_headers_that_are_no_acl(main, made, headers, code):
     path = made()
     for target in (f"{path}?acl", f"{path}/o"):
@@ -187,6 +196,7 @@ def test_headers_that_are_no_acl(main, made, headers, code):
 @pytest.mark.parametrize(
     "grantee", ["no-such-account", "no-such-account:ann", "a/b", "x" * 300], ids=lambda id: id[:20]
 )
+@minio_differs(r"\(200, ''\)", NO_ACLS)
 def test_a_document_cannot_grant_to_an_unknown_account(main, made, grantee):
     path = made()
     before = main.get(f"{path}?acl")
@@ -200,6 +210,7 @@ def test_a_document_cannot_grant_to_an_unknown_account(main, made, grantee):
     assert grants(main.get(f"{path}?acl")) == grants(before)
 
 
+@minio_differs("== b'open'", NO_ACLS)
 def test_an_object_written_again_is_private_again(main, nobody, made):
     key = f"{made()}/o"
     main.put(key, b"open", {"x-amz-acl": "public-read"})
@@ -208,6 +219,7 @@ def test_an_object_written_again_is_private_again(main, nobody, made):
     assert nobody.get(key).status == 403
 
 
+@minio_differs(r"\[403, 403\]", NO_ACLS)
 def test_a_copy_gets_no_acl_of_its_source(main, nobody, made):
     path = made()
     main.put(f"{path}/o", b"open", {"x-amz-acl": "public-read"})
@@ -216,6 +228,7 @@ def test_a_copy_gets_no_acl_of_its_source(main, nobody, made):
     assert [nobody.get(f"{path}/{key}").status for key in ("copy", "open")] == [403, 200]
 
 
+@minio_differs("== b'open'", NO_ACLS)
 def test_an_object_of_parts_has_the_acl_that_its_upload_began_with(main, nobody, made):
     key = f"{made()}/o"
     upload = main.ask("POST", f"{key}?uploads", headers={"x-amz-acl": "public-read"}).texts("UploadId")[0]
@@ -230,6 +243,7 @@ def test_an_object_of_parts_has_the_acl_that_its_upload_began_with(main, nobody,
     assert (nobody.get(key).status, main.get(key).body) == (403, b"open")
 
 
+@minio_differs("501 == 200", NO_ACLS)
 def test_an_older_version_has_an_acl_of_its_own(main, nobody, made):
     path = made()
     enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
@@ -247,6 +261,7 @@ def test_an_older_version_has_an_acl_of_its_own(main, nobody, made):
             main.delete(f"{path}/o?versionId={version}")
 
 
+@minio_differs("501 == 200", NO_ACLS)
 def test_an_acl_changes_and_the_object_stays(main, nobody, made):
     key = f"{made()}/o"
     before = main.put(key, b"x", {"x-amz-meta-color": "red", "content-type": "text/plain", "cache-control": "no-store"})
@@ -263,6 +278,7 @@ OWNERSHIP = "<OwnershipControls><Rule><ObjectOwnership>{}</ObjectOwnership></Rul
 
 
 @pytest.mark.parametrize("ownership", ["ObjectWriter", "BucketOwnerPreferred", "BucketOwnerEnforced"])
+@minio_differs("400 == 200", NO_CONTROLS)
 def test_ownership_controls(main, made, ownership):
     path = made()
     assert main.put(f"{path}?ownershipControls", OWNERSHIP.format(ownership).encode()).status == 200
@@ -292,6 +308,7 @@ def test_who_owns_the_multipart_upload_of_another_account(main, alt, alt_id, mad
     assert owner((alt if is_writers else main).get(f"{path}/o?acl")) == expected
 
 
+@minio_differs("NotImplemented", NO_CONTROLS)
 def test_a_bucket_whose_owner_owns_everything_takes_no_acls(main, new_name):
     path = f"/{new_name()}"
     assert main.put(path, headers={"x-amz-object-ownership": "BucketOwnerEnforced"}).status == 200
@@ -303,6 +320,7 @@ def test_a_bucket_whose_owner_owns_everything_takes_no_acls(main, new_name):
 
 
 @pytest.mark.parametrize("target", ["", "/o"])
+@minio_differs("400 == 200", NO_CONTROLS)
 def test_public_acls_that_are_blocked(main, made, target):
     path = made()
     document = (
@@ -314,6 +332,7 @@ def test_public_acls_that_are_blocked(main, made, target):
     assert main.put(f"{path}{target}?acl", headers={"x-amz-acl": "private"}).status == 200
 
 
+@minio_differs(r"\[403, 403\]", NO_ACLS)
 def test_public_acls_that_are_ignored(main, nobody, made):
     path = made(x_amz_acl="public-read")
     main.put(f"{path}/o", b"x", {"x-amz-acl": "public-read"})

@@ -7,6 +7,7 @@ from xml.sax.saxutils import escape
 import pytest
 
 from tests.s3.client import with_parameters
+from tests.s3.differences import minio_differs
 
 pytestmark = pytest.mark.cluster
 
@@ -46,6 +47,12 @@ def test_copies(main, key, together):
     assert main.get(key).body in sent
 
 
+@minio_differs(
+    "404",
+    "MinIO forgets an upload when it completes. The API reference tells clients to retry CompleteMultipartUpload, "
+    "so a repetition has to succeed.",
+    is_racy=True,
+)
 def test_parts(main, key, together):
     upload = main.ask("POST", f"{key}?uploads").xml.findtext("UploadId")
     sent = bodies(200_000)
@@ -104,6 +111,10 @@ def test_one_replaces(main, key, together, is_versioned):
     assert main.get(key).body == sent[won[0]]
 
 
+@minio_differs(
+    r"in \(\[200\], \[204\]\)",
+    "MinIO ignores If-Match on DeleteObject. The API reference requires 412 if the ETag differs.",
+)
 def test_one_deletes_what_it_has_seen(main, key, together):
     etag = main.put(key, b"before").headers["etag"]
     answers = together(

@@ -8,6 +8,7 @@ from base64 import b64encode
 import pytest
 
 from tests.replay.client import head_bytes
+from tests.s3.differences import minio_differs
 from tests.s3.signing import UNSIGNED
 
 pytestmark = pytest.mark.cluster
@@ -59,6 +60,22 @@ def sent(client, method, target, body):
 
 
 @pytest.mark.parametrize("document", DOCUMENTS.values(), ids=DOCUMENTS)
+@minio_differs(
+    "InternalError",
+    "MinIO fails with 500. AWS's list of errors has MalformedXML for a document that does not fit the schema.",
+    cases="^Put(BucketVersioning|ObjectTagging)-(nothing but|another root|an unknown encoding|JSON)",
+)
+@minio_differs(
+    r"\(409, ",
+    "MinIO ignores a CreateBucket document in an unknown encoding. AWS's list of errors has MalformedXML.",
+    cases="CreateBucket-an unknown encoding",
+)
+@minio_differs(
+    r"\((409|400|200), .*MalformedXML",
+    "MinIO's parser tolerates a second root and a document type. We refuse both, because a document type can define "
+    "entities.",
+    cases="^(CreateBucket|Put.*)-(two roots|a document type)$",
+)
 def test_a_document_that_is_none(main, known, taker, document):
     method, target, root = taker
     answer = sent(main, method, target, document.replace(b"{root}", root.encode()))
@@ -66,6 +83,11 @@ def test_a_document_that_is_none(main, known, taker, document):
     assert b"root:" not in answer.body and main.get(known).body == b"known"
 
 
+@minio_differs(
+    "200 == 400",
+    "MinIO accepts a tagging document of 8 MiB. The limit is ours: it bounds the parser's work.",
+    cases="PutBucketTagging",
+)
 def test_a_document_that_is_too_large(main, known, taker):
     method, target, root = taker
     answer = sent(main, method, target, f"<{root}>{' ' * 8 * MIB}</{root}>".encode())
@@ -130,6 +152,11 @@ def test_a_body_that_is_not_the_signed_one_stores_nothing(main, key):
         ("STREAMING-AWS4-ECDSA-P256-SHA256-PAYLOAD", "NotImplemented"),
     ],
 )
+@minio_differs(
+    "assert '(|XAmzContentSHA256Mismatch)' ==",
+    "MinIO treats any unknown value as a hash, or as absent. We report the invalid header, because no body could "
+    "match it.",
+)
 def test_a_way_to_sign_a_body_that_is_none(main, key, content, code):
     assert main.ask("PUT", key, b"x", {"x-amz-content-sha256": content}).code == code
     assert main.get(key).status == 404
@@ -143,6 +170,7 @@ def test_a_length_that_is_none(main, key, length):
     assert main.get(key).status == 404
 
 
+@minio_differs(r"\(200, ''\)", "MinIO stores an empty object. AWS's list of errors has MissingContentLength (411).")
 def test_a_put_without_a_length(main, key):
     headers = {"Host": main.host_header}
     headers |= main.signer.header("PUT", key, headers, UNSIGNED, time.time())
@@ -151,6 +179,11 @@ def test_a_put_without_a_length(main, key):
 
 
 @pytest.mark.parametrize("size", [6 << 30, 1 << 50])
+@minio_differs(
+    "TimeoutError",
+    "MinIO waits for a body of 6 GiB. AWS limits a single PUT to 5 GiB, and clients switch to parts there.",
+    cases="^6442450944$",
+)
 def test_an_object_larger_than_five_gigabytes(main, key, size):
     """The answer comes before the body, for which such clients wait."""
     headers = {"Host": main.host_header, "Content-Length": str(size), "Expect": "100-continue"}
@@ -160,6 +193,11 @@ def test_an_object_larger_than_five_gigabytes(main, key, size):
 
 
 @pytest.mark.parametrize("method", ["PATCH", "LINK", "PROPFIND", "OPTIONS"])
+@minio_differs(
+    "200 in",
+    "MinIO allows every origin by default. In S3, a preflight succeeds only by a CORS rule of the bucket.",
+    cases="OPTIONS",
+)
 def test_a_method_that_s3_has_not(main, known, method):
     answer = main.ask(method, known)
     assert answer.status in (400, 403, 405, 501) and main.get(known).body == b"known"
@@ -174,6 +212,17 @@ def test_a_method_that_s3_has_not(main, known, method):
         "{known}?partNumber=00000000110001",
         "{known}?versionId=",
     ],
+)
+@minio_differs(
+    r"\(200, ''\)",
+    "MinIO ignores an empty version id, and the API reference has no rule. We refuse it, so that an unset variable "
+    "cannot select the current version.",
+    cases="versionId",
+)
+@minio_differs(
+    "XMinio|InternalError",
+    "MinIO uses its own code, or fails with 500. The API reference allows part numbers from 1 to 10,000.",
+    cases="partNumber=[0x]$",
 )
 def test_a_parameter_that_cannot_be(main, known, target):
     answer = main.ask("GET", target.replace("{known}", known))

@@ -4,7 +4,16 @@ from dataclasses import replace
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
+
+NO_PAGES = (
+    "MinIO ignores the parameters of ListBuckets. The API reference has prefix, and max-buckets from 1 to 10,000."
+)
+ANY_LOCATION = (
+    "MinIO without a region accepts any location. AWS's list of errors has InvalidLocationConstraint for this."
+)
 
 GOOD = ["{}", "0{}", "{}0", "{}.a", "{}-a", "{}.a-b.c", "{}" + "x" * 40]
 BAD = {
@@ -41,6 +50,11 @@ def test_a_bucket_comes_and_goes(main, new_name, form):
 
 
 @pytest.mark.parametrize("name", BAD.values(), ids=BAD)
+@minio_differs(
+    r"\(200, ''\)",
+    "MinIO accepts these names. AWS's naming rules reserve the prefix and the suffix.",
+    cases="AWS's own",
+)
 def test_a_name_that_no_bucket_may_have(main, name):
     answer = main.put(f"/{name}")
     assert (answer.status, answer.code) == (400, "InvalidBucketName")
@@ -89,6 +103,7 @@ def test_the_usual_location_is_said_by_nothing(main, new_name, location):
 
 
 @pytest.mark.parametrize("location", ["moon-1", "x" * 1000, "&lt;"])
+@minio_differs("200 == 400", ANY_LOCATION)
 def test_a_location_that_is_none(main, new_name, location):
     target = f"/{new_name()}"
     answer = main.put(target, configuration(location))
@@ -96,6 +111,7 @@ def test_a_location_that_is_none(main, new_name, location):
     assert main.head(target).status == 404
 
 
+@minio_differs("assert '' ==", ANY_LOCATION)
 def test_a_bucket_is_made_in_whatever_region_the_client_signs_for(main, new_name):
     """`aws s3 mb` names the region it is configured with."""
     elsewhere, target = replace(main, signer=replace(main.signer, region="eu-central-1")), f"/{new_name()}"
@@ -116,6 +132,7 @@ def five(main, new_name):
         main.delete(f"/{name}")
 
 
+@minio_differs(r"\] == \[", NO_PAGES)
 def test_the_list_of_buckets(main, five):
     answer = main.get("/", prefix=five[0][:-1])
     assert answer.texts("Buckets/Bucket/Name") == five
@@ -123,6 +140,7 @@ def test_the_list_of_buckets(main, five):
 
 
 @pytest.mark.parametrize("most", [1, 2, 4, 5, 10_000])
+@minio_differs(r"\d <= \d|\] == \[", NO_PAGES)
 def test_buckets_page_by_page(main, five, most):
     found, more = [], {}
     while True:
@@ -138,6 +156,7 @@ def test_buckets_page_by_page(main, five, most):
 
 
 @pytest.mark.parametrize("most", ["0", "-1", "10001", "x"])
+@minio_differs("assert '' ==", NO_PAGES)
 def test_a_page_of_buckets_that_cannot_be(main, most):
     assert main.get("/", max_buckets=most).code == "InvalidArgument"
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.s3.client import quoted
+from tests.s3.differences import minio_differs
 
 pytestmark = pytest.mark.cluster
 
@@ -47,12 +48,20 @@ def test_an_object_copied_to_itself_has_to_change(main, key):
 
 
 @pytest.mark.parametrize("name", ["a b", "a+b", "a?b", "a%b", "ü", "a//b", "日本", "..", "a&b=c#d"])
+@minio_differs(
+    "400 == 200",
+    "MinIO treats a key as a file path. By the API reference, a key may contain any Unicode character.",
+    cases=r"^(a//b|\.\.)$",
+)
 def test_of_any_key(main, bucket, key, name):
     main.put(f"{bucket}/{quoted(name)}", name.encode())
     assert copied(main, f"{bucket}/{quoted(name)}", key).status == 200
     assert main.get(key).body == name.encode()
 
 
+@minio_differs(
+    "a plus", "MinIO takes + literally. The API reference only says URL-encoded; Terraform sends + for a space."
+)
 def test_a_plus_in_the_name_of_a_source_is_a_blank(main, bucket, key):
     """As at AWS: Terraform writes blanks so, and who means a plus has to encode it."""
     main.put(f"{bucket}/c%20d", b"a blank")
@@ -72,6 +81,12 @@ def test_a_plus_in_the_name_of_a_source_is_a_blank(main, bucket, key):
         ("/", 400, "InvalidArgument"),
         ("{bucket}/source?versionId=", 400, "InvalidArgument"),
     ],
+)
+@minio_differs(
+    r"\(200, ''\)",
+    "MinIO ignores an empty version id, and the API reference has no rule. We refuse it, so that an unset variable "
+    "cannot select the current version.",
+    cases="versionId=-",
 )
 def test_a_source_that_is_none(main, bucket, source, key, said, status, code):
     answer = copied(main, said.replace("{bucket}", bucket[1:]), key)
@@ -101,6 +116,11 @@ def test_a_directive_that_is_none(main, source, key):
         ),
     ],
     ids=str,
+)
+@minio_differs(
+    "412 == 200",
+    "MinIO checks both conditions. By the API reference, a matching ETag overrides if-unmodified-since.",
+    cases=r"if_match': '\{etag\}', .*unmodified",
 )
 def test_a_condition_about_the_source(main, source, key, conditions, status):
     etag = main.head(source).headers["etag"]

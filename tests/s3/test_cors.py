@@ -2,7 +2,11 @@
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
+
+NO_CORS = "MinIO has no CORS rules per bucket. The API reference describes PutBucketCors."
 
 
 def rules(*each):
@@ -46,6 +50,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("origin", "method", "headers", "allowed"), CASES.values(), ids=CASES)
+@minio_differs("501 == 200", NO_CORS)
 def test_a_preflight(nobody, path, origin, method, headers, allowed):
     asked = {"Origin": origin, "Access-Control-Request-Method": method}
     asked |= {"Access-Control-Request-Headers": headers} if headers else {}
@@ -57,6 +62,7 @@ def test_a_preflight(nobody, path, origin, method, headers, allowed):
 
 
 @pytest.mark.parametrize(("origin", "method", "headers", "allowed"), CASES.values(), ids=CASES)
+@minio_differs("501 == 200", NO_CORS)
 def test_an_answer_to_a_page(main, path, origin, method, headers, allowed):
     answer = main.ask(method, f"{path}/{'o' if method != 'DELETE' else 'gone'}", headers={"Origin": origin})
     # A page sends the headers only when a preflight has let it.
@@ -64,24 +70,28 @@ def test_an_answer_to_a_page(main, path, origin, method, headers, allowed):
     assert answer.headers.get("access-control-allow-origin") == expected
 
 
+@minio_differs("501 == 200", NO_CORS)
 def test_what_a_page_may_read(main, path):
     headers = main.get(f"{path}/o", {"Origin": "https://app.example"}).headers
     assert (headers["access-control-expose-headers"], headers["access-control-max-age"]) == ("ETag", "60")
     assert "Origin" in headers["vary"]
 
 
+@minio_differs("501 == 200", NO_CORS)
 def test_a_preflight_of_a_signed_url(main, nobody, path):
     asked = {"Origin": "https://app.example", "Access-Control-Request-Method": "PUT"}
     assert nobody.ask("OPTIONS", main.url("PUT", f"{path}/new"), headers=asked).status == 200
 
 
 @pytest.mark.parametrize("missing", ["Origin", "Access-Control-Request-Method"])
+@minio_differs("501 == 200", NO_CORS)
 def test_a_preflight_that_does_not_say_what_it_is_for(nobody, path, missing):
     asked = {"Origin": "https://app.example", "Access-Control-Request-Method": "GET"}
     del asked[missing]
     assert nobody.ask("OPTIONS", f"{path}/o", headers=asked).status == 400
 
 
+@minio_differs(r"\[\] == ", NO_CORS)
 def test_rules_come_back_and_go(main, nobody, empty_bucket):
     assert main.get(f"{empty_bucket}?cors").code == "NoSuchCORSConfiguration"
     main.put(f"{empty_bucket}?cors", CONFIGURATION)
@@ -104,6 +114,7 @@ def test_rules_come_back_and_go(main, nobody, empty_bucket):
     ],
     ids=["no rule", "no method", "another method", "two stars", "101 rules"],
 )
+@minio_differs("501 == 400", NO_CORS)
 def test_rules_that_are_none(main, empty_bucket, wrong):
     assert main.put(f"{empty_bucket}?cors", wrong).status == 400
     assert main.get(f"{empty_bucket}?cors").status == 404

@@ -4,7 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
+
+HOST_CASE = "MinIO refuses a bucket in an upper-case host name. Host names are case-insensitive (RFC 9110, 4.2.3)."
 
 
 @pytest.fixture(params=["port", "no port", "upper case"])
@@ -14,6 +18,7 @@ def hosted(request, main, bucket, domain):
     return replace(main, host=host.upper() if request.param == "upper case" else host)
 
 
+@minio_differs("400 == 200", HOST_CASE, cases="upper case")
 def test_objects(hosted, main, bucket):
     assert hosted.put("/a/b%20c", b"x").status == 200
     assert main.get(f"{bucket}/a/b%20c").body == b"x"
@@ -22,6 +27,7 @@ def test_objects(hosted, main, bucket):
     assert hosted.delete("/a/b%20c").status == 204
 
 
+@minio_differs("400 == 200", HOST_CASE, cases="upper case")
 def test_the_bucket_itself(hosted, main, bucket):
     main.put(f"{bucket}/listed", b"x")
     assert hosted.head("/").status == 200
@@ -29,6 +35,7 @@ def test_the_bucket_itself(hosted, main, bucket):
     assert hosted.ask("GET", "/?location").xml.tag == "LocationConstraint"
 
 
+@minio_differs("== b'x'", HOST_CASE, cases="upper case")
 def test_a_key_that_looks_like_a_path_of_the_bucket(hosted, main, bucket):
     assert hosted.put(f"{bucket}/a", b"x").status == 200
     assert main.get(f"{bucket}{bucket}/a").body == b"x"
@@ -36,6 +43,11 @@ def test_a_key_that_looks_like_a_path_of_the_bucket(hosted, main, bucket):
 
 
 @pytest.mark.parametrize("key", ["v1/AUTH_main", "info", "auth/v1.0", "healthcheck", "/", "..", "a//b"])
+@minio_differs(
+    "400 == 200",
+    "MinIO treats a key as a file path. By the API reference, a key may contain any Unicode character.",
+    cases=r"^(/|\.\.|a//b)$",
+)
 def test_every_key_is_one_of_the_bucket(main, bucket, domain, key):
     hosted = replace(main, host=f"{bucket[1:]}.{domain}")
     assert hosted.put(f"/{key}", b"x").status == 200

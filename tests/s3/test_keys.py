@@ -5,8 +5,11 @@ from urllib.parse import unquote_plus
 import pytest
 
 from tests.s3.client import quoted
+from tests.s3.differences import minio_differs
 
 pytestmark = pytest.mark.cluster
+
+FILE_NAMES = "MinIO treats a key as a file path. By the API reference, a key may contain any Unicode character."
 
 KEYS = {
     "one character": "a",
@@ -75,6 +78,11 @@ KEYS = {
 
 
 @pytest.mark.parametrize("key", KEYS.values(), ids=KEYS)
+@minio_differs(
+    r"400 == 200|\[\] == ",
+    FILE_NAMES,
+    cases="^(a dot|two dots|up and away|up inside|here|a slash( first)?|slashes|an empty part|1,024 bytes.*)$",
+)
 def test_a_key_is_what_it_spells(main, bucket, key):
     target, body = f"{bucket}/{quoted(key)}", key.encode()
     assert main.put(target, body).status == 200
@@ -85,6 +93,7 @@ def test_a_key_is_what_it_spells(main, bucket, key):
     assert main.get(target).code == "NoSuchKey"
 
 
+@minio_differs("'/e' != 'e'", FILE_NAMES)
 def test_keys_that_look_alike_are_different(main, empty_bucket):
     keys = ["\xe9", "e\u0301", "E", "e", "e ", "e/", "/e", "%65"]
     for key in keys:
@@ -92,6 +101,20 @@ def test_keys_that_look_alike_are_different(main, empty_bucket):
     assert [main.get(f"{empty_bucket}/{quoted(key)}").body.decode() for key in keys] == keys
 
 
+@minio_differs(
+    r"\['a'\] == ", "MinIO hides the keys below an object's name. S3 has no directories, so a listing has every key."
+)
+def test_a_key_is_listed_beside_the_keys_below_it(main, empty_bucket):
+    for key in ("a", "a/1"):
+        assert main.put(f"{empty_bucket}/{key}").status == 200
+    assert main.keys(empty_bucket) == ["a", "a/1"]
+
+
+@minio_differs(
+    "ParseError",
+    "MinIO writes characters that XML 1.0 forbids, which the API reference warns of. We replace them on purpose, so "
+    "that one such key does not make a bucket unlistable.",
+)
 def test_a_listing_without_encoding_is_a_document_all_the_same(main, empty_bucket):
     for key in ("a\x01b", "a\uffff", "a&b"):
         assert main.put(f"{empty_bucket}/{quoted(key)}").status == 200
@@ -108,6 +131,10 @@ def test_a_longer_key_is_refused(main, bucket, target):
 
 
 @pytest.mark.parametrize("target", ["%FF", "%C3", "%ED%A0%80", "%C0%AF"])
+@minio_differs(
+    "SignatureDoesNotMatch",
+    "MinIO reports a wrong signature. The signature is right, and AWS's list of errors has InvalidURI.",
+)
 def test_bytes_that_are_no_text_are_refused(main, bucket, target):
     answer = main.put(f"{bucket}/{target}", b"x")
     assert (answer.status, answer.code) == (400, "InvalidURI")

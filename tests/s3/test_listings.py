@@ -6,6 +6,8 @@ from urllib.parse import unquote_plus
 import pytest
 
 from tests.s3.client import quoted
+from tests.s3.differences import minio_differs
+from tests.s3.test_multipart import Upload
 
 pytestmark = pytest.mark.cluster
 
@@ -19,21 +21,27 @@ DELIMITERS = ["", "/", "1", "/1"]
 
 
 @pytest.fixture(scope="module")
-def filled(main, bucket):
-    for key in KEYS:
+def keys(is_minio):
+    """MinIO refuses or hides some keys (test_keys.py records that), so its listings are compared without them."""
+    return [key for key in KEYS if not (is_minio and key in ("a", "a//x"))]
+
+
+@pytest.fixture(scope="module")
+def filled(main, bucket, keys):
+    for key in keys:
         assert main.put(f"{bucket}/{quoted(key)}", key.encode()).status == 200
     return bucket
 
 
-def rows(prefix="", delimiter="", after=""):
+def rows(keys, prefix="", delimiter="", after=""):
     """What a listing has, in order: keys, and prefixes in brackets."""
     found = []
-    for key in KEYS:
+    for key in keys:
         if not key.startswith(prefix) or key.encode() <= after.encode():
             continue
         end = key.find(delimiter, len(prefix)) if delimiter else -1
         row = key if end < 0 else f"[{key[: end + len(delimiter)]}]"
-        if row not in found and row != f"[{after}]":
+        if row not in found and row.strip("[]").encode() > after.encode():
             found.append(row)
     return found
 
@@ -50,7 +58,7 @@ def ways():
 
 
 @pytest.mark.parametrize(("prefix", "delimiter", "most"), list(ways()))
-def test_version_2_page_by_page(main, filled, prefix, delimiter, most):
+def test_version_2_page_by_page(main, filled, keys, prefix, delimiter, most):
     asked = {"list_type": 2, "prefix": prefix, "delimiter": delimiter, "max_keys": most, "encoding_type": "url"}
     found, more = [], {}
     while True:
@@ -63,11 +71,11 @@ def test_version_2_page_by_page(main, filled, prefix, delimiter, most):
         if token is None:
             break
         more = {"continuation_token": token}
-    assert found == rows(prefix, delimiter)
+    assert found == rows(keys, prefix, delimiter)
 
 
 @pytest.mark.parametrize(("prefix", "delimiter", "most"), list(ways()))
-def test_version_1_page_by_page(main, filled, prefix, delimiter, most):
+def test_version_1_page_by_page(main, filled, keys, prefix, delimiter, most):
     asked = {"prefix": prefix, "delimiter": delimiter, "max_keys": most, "encoding_type": "url"}
     found, marker = [], ""
     while True:
@@ -77,22 +85,44 @@ def test_version_1_page_by_page(main, filled, prefix, delimiter, most):
         if page.xml.findtext("IsTruncated") != "true":
             break
         marker = unquote_plus(page.xml.findtext("NextMarker") or page.texts("Contents/Key")[-1])
-    assert found == rows(prefix, delimiter)
+    assert found == rows(keys, prefix, delimiter)
 
 
 @pytest.mark.parametrize(
     "after", ["", "a", "a/", "a/b/1", "a/zz", "b", "c d/e", "ä/1", "zzz", "\U0001f600/1", "\U0010ffff"]
 )
 @pytest.mark.parametrize("delimiter", ["", "/"])
-def test_from_anywhere_on(main, filled, after, delimiter):
-    expected = rows("", delimiter, after)
+def test_from_anywhere_on(main, filled, keys, after, delimiter):
+    expected = rows(keys, "", delimiter, after)
     assert shown(main.get(filled, list_type=2, start_after=after, delimiter=delimiter, encoding_type="url")) == expected
     assert shown(main.get(filled, marker=after, delimiter=delimiter, encoding_type="url")) == expected
 
 
-def test_an_empty_continuation_token_starts_at_the_beginning(main, filled):
+def test_a_marker_inside_a_common_prefix_skips_all_of_its_versions(main, empty_bucket):
+    """The API reference leaves out a common prefix that is not lexicographically greater than the marker."""
+    for key in ("a/1", "a/2", "b/1"):
+        main.put(f"{empty_bucket}/{key}")
+    page = main.get(empty_bucket, versions="", delimiter="/", key_marker="a/1")
+    assert page.texts("CommonPrefixes/Prefix") == ["b/"]
+
+
+@minio_differs(r"\[\] == ", "MinIO lists no uploads without a prefix. By the API reference, the prefix is optional.")
+def test_a_marker_inside_a_common_prefix_skips_all_of_its_uploads(main, empty_bucket):
+    uploads = [Upload(main, f"{empty_bucket}/{key}") for key in ("a/1", "a/2", "b/1")]
+    page = main.get(empty_bucket, uploads="", delimiter="/", key_marker="a/1")
+    for upload in uploads:
+        upload.abort()
+    assert page.texts("CommonPrefixes/Prefix") == ["b/"]
+
+
+@minio_differs(
+    r"\(400, ",
+    "MinIO refuses an empty token, and the API reference has no rule. We accept it, because clients send it for the "
+    "first page.",
+)
+def test_an_empty_continuation_token_starts_at_the_beginning(main, filled, keys):
     page = main.get(filled, list_type=2, continuation_token="", encoding_type="url")
-    assert (page.status, shown(page), page.xml.findtext("ContinuationToken")) == (200, rows(), "")
+    assert (page.status, shown(page), page.xml.findtext("ContinuationToken")) == (200, rows(keys), "")
 
 
 def test_no_keys_at_all(main, filled):
@@ -111,6 +141,11 @@ def test_no_keys_at_all(main, filled):
         {"list_type": 2, "continuation_token": "/w=="},
     ],
     ids=str,
+)
+@minio_differs(
+    r"\(200, ''\)",
+    "MinIO accepts a token that is not UTF-8. Tokens are opaque, and ours always are UTF-8.",
+    cases="/w==",
 )
 def test_a_way_to_ask_that_is_none(main, filled, asked):
     answer = main.get(filled, **asked)

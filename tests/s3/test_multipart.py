@@ -6,6 +6,8 @@ from zlib import crc32
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
 
 MIB = 1 << 20
@@ -50,6 +52,11 @@ def etag_of(*parts):
     return f'"{md5(b"".join(md5(part).digest() for part in parts)).hexdigest()}-{len(parts)}"'
 
 
+@minio_differs(
+    "who asks again",
+    "MinIO forgets an upload when it completes. The API reference tells clients to retry CompleteMultipartUpload, "
+    "so a repetition has to succeed.",
+)
 def test_parts_become_an_object(main, key):
     upload = Upload(main, key, {"x-amz-meta-a": "1", "content-type": "text/plain"})
     upload.put(7, LAST)
@@ -94,6 +101,11 @@ def test_parts_that_do_not_fit(main, key, upload, parts, code):
 
 
 @pytest.mark.parametrize("number", ["0", "10001", "-1", "x", ""])
+@minio_differs(
+    "'InvalidPart' ==",
+    "MinIO uses InvalidPart. In AWS's list of errors, that code is for a part that cannot be found.",
+    cases="^(0|-1|x|)$",
+)
 def test_numbers_that_no_part_has(upload, number):
     assert upload.put(number, b"x").code == "InvalidArgument"
 
@@ -105,6 +117,11 @@ def test_more_parts_than_an_upload_can_have(upload):
 
 
 @pytest.mark.parametrize("how", ["put", "complete", "abort", "list"])
+@minio_differs(
+    r"\(204, ''\)",
+    "MinIO aborts an unknown upload with 204. The service model has NoSuchUpload for AbortMultipartUpload.",
+    cases="abort",
+)
 def test_an_upload_that_was_given_up_is_none(main, key, upload, how):
     upload.put(1, b"x")
     assert upload.abort().status == 204
@@ -162,6 +179,11 @@ def test_a_range_that_a_source_does_not_have(main, key, upload, range_):
 
 
 @pytest.mark.parametrize("algorithm", ["CRC32", "CRC32C", "SHA1", "SHA256", "CRC64NVME"])
+@minio_differs(
+    r"assert \(None\)",
+    "MinIO reports no checksum unless every part states its own. We compute the missing ones, which accepts more "
+    "clients.",
+)
 def test_the_checksum_that_was_asked_for(main, key, algorithm):
     upload = Upload(main, key, {"x-amz-checksum-algorithm": algorithm})
     upload.put(1, b"x")
@@ -176,6 +198,10 @@ def test_the_checksum_that_was_asked_for(main, key, algorithm):
 
 
 @pytest.mark.parametrize(("numbers", "type_"), [((1, 2), "COMPOSITE"), ((2, 7), "FULL_OBJECT")], ids=["1-2", "2-7"])
+@minio_differs(
+    r"None\) == ",
+    "MinIO sends the part's checksum without x-amz-checksum-type. The API reference has that header for GetObject.",
+)
 def test_a_part_is_read_with_its_own_checksum(main, key, numbers, type_):
     upload = Upload(main, key, {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": type_})
     values = [b64encode(crc32(body).to_bytes(4, "big")).decode() for body in (FIRST, LAST)]

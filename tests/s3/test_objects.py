@@ -6,6 +6,7 @@ from email.utils import formatdate, parsedate_to_datetime
 import pytest
 
 from tests.s3.client import with_parameters
+from tests.s3.differences import minio_differs
 
 pytestmark = pytest.mark.cluster
 
@@ -85,6 +86,12 @@ def test_an_object_that_is_written_again_is_another(main, key):
     ],
     ids=["2,048 bytes", "2,049 bytes", "64 of 32", "65 of 32"],
 )
+@minio_differs(
+    "MetadataTooLarge",
+    "MinIO's limit is reached earlier. We count names without x-amz-meta-, so that all that fits in AWS's 2 KB fits "
+    "here.",
+    cases="^(2,048 bytes|64 of 32)$",
+)
 def test_metadata_has_two_kilobytes(main, key, headers, status):
     answer = main.put(key, b"x", headers)
     assert (answer.status, answer.code) == (status, "" if status == 200 else "MetadataTooLarge")
@@ -120,6 +127,11 @@ RANGES = {
 
 
 @pytest.mark.parametrize(("wanted", "expected"), RANGES.items(), ids=RANGES)
+@minio_differs(
+    "416 == 200",
+    "MinIO refuses a range that ends before it starts. RFC 9110, 14.2, lets a server refuse or ignore it.",
+    cases="^bytes=5-2$",
+)
 def test_a_range(main, digits, wanted, expected):
     status, body = expected
     answer = main.get(digits, {"range": wanted})
@@ -164,6 +176,12 @@ CONDITIONS = {
 
 @pytest.mark.parametrize(("conditions", "status"), CONDITIONS.values(), ids=CONDITIONS)
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
+@minio_differs(
+    "412 == 200|200 == 304|304 == 200",
+    "MinIO has no lists of tags and no weak tags, and heeds a date beside If-None-Match. The API reference defers "
+    "to RFC 7232, sections 3.1 to 3.3.",
+    cases="-(one of several|not the tag, weakly|not another tag, whenever)$",
+)
 def test_a_condition(main, digits, method, conditions, status):
     headers = main.head(digits).headers
     known = {"{etag}": headers["etag"], "{before}": moment(headers, -60), "{then}": moment(headers, 0)}
@@ -190,6 +208,11 @@ WRITES = {
 
 
 @pytest.mark.parametrize(("condition", "is_there", "status"), WRITES.values(), ids=WRITES)
+@minio_differs(
+    "200 == 404",
+    "MinIO ignores If-Match for a missing key. By the API reference, the write happens only if the ETag matches.",
+    cases="a tag of nothing",
+)
 def test_a_condition_of_a_write(main, key, condition, is_there, status):
     if is_there:
         main.put(key, b"foo")
@@ -216,6 +239,9 @@ def test_an_answer_may_be_asked_to_say_something_else(main, digits, name, value)
         assert answer.headers[name.removeprefix("response-")] == value
 
 
+@minio_differs(
+    "200 == 400", "MinIO accepts a line break in a header override. No header value may have one (RFC 9110, 5.5)."
+)
 def test_no_line_can_be_put_into_an_answer(main, digits):
     answer = main.get(digits, response_content_type="text/plain\r\nset-cookie: a=b")
     assert answer.status == 400 and "set-cookie" not in answer.headers

@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 import pytest
 
 from tests.s3.client import with_parameters
+from tests.s3.differences import minio_differs
 from tests.s3.signing import UNSIGNED
 
 pytestmark = pytest.mark.cluster
@@ -21,7 +22,7 @@ def sts(client, action, **parameters):
     """The answer, as {element: text}."""
     body = urlencode({"Action": action, "Version": "2011-06-15", **parameters}).encode()
     asking = replace(client, signer=replace(client.signer, service="sts"))
-    answer = asking.ask("POST", "/", body)
+    answer = asking.ask("POST", "/", body, {"content-type": "application/x-www-form-urlencoded"})
     return answer.status, {each.tag: each.text for each in answer.xml.iter()}
 
 
@@ -36,12 +37,14 @@ def temporary(client, action="GetSessionToken", **parameters):
 
 
 @pytest.fixture(scope="module")
-def limited(main):
+def limited(main, is_minio):
     """limited(statement): main with keys that may do this and nothing else."""
-    role = sts(main, "GetCallerIdentity")[1]["Arn"].replace(":user/", ":role/")
+    # MinIO has no GetCallerIdentity, needs no role, and takes only ARNs as resources.
+    role = "" if is_minio else sts(main, "GetCallerIdentity")[1]["Arn"].replace(":user/", ":role/")
+    everything = "arn:aws:s3:::*" if is_minio else "*"
 
     def limited(**statement):
-        said = {"Effect": "Allow", "Resource": "*"} | statement
+        said = {"Effect": "Allow", "Resource": everything} | statement
         policy = json.dumps({"Version": "2012-10-17", "Statement": [said]})
         return temporary(main, "AssumeRole", RoleArn=role, RoleSessionName="suite", Policy=policy)
 
@@ -56,6 +59,7 @@ def test_they_do_what_the_user_may(main, alt, nobody, key, bucket):
     assert temporary(alt).get(key).status == 403
 
 
+@minio_differs("400 == 200", "MinIO has no GetSessionToken. AWS's STS has it.")
 def test_a_url_without_its_token_or_with_another(main, nobody, key):
     main.put(key, b"x")
     client = temporary(main)
@@ -67,6 +71,7 @@ def test_a_url_without_its_token_or_with_another(main, nobody, key):
     assert nobody.send("GET", url, headers={"x-amz-security-token": client.signer.token}).code == "AccessDenied"
 
 
+@minio_differs("InvalidTokenId", "MinIO has its own code, InvalidTokenId. AWS's list of errors has InvalidToken (400).")
 def test_a_header_that_nobody_signed_is_no_token(main, key):
     headers = main.sent_headers("GET", b"")
     headers |= main.signer.header("GET", key, headers, UNSIGNED, time.time())
@@ -145,6 +150,12 @@ def filled(main, bucket):
 
 
 @pytest.mark.parametrize(("action", "use"), USES.values(), ids=USES)
+@minio_differs("400 == 200", "MinIO refuses a session policy with NotAction. IAM's policy language has that element.")
+@minio_differs(
+    "403 in",
+    "MinIO needs a further action for these. We require only the action that AWS names after the operation.",
+    cases="^(DELETE of a version|attributes)$",
+)
 def test_a_policy_says_all_that_they_may_do(limited, filled, action, use):
     assert use(limited(Action=action), filled) in (200, 204)
     assert use(limited(NotAction=action), filled) == 403

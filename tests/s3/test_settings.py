@@ -2,7 +2,11 @@
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
+
+UNSERVED = "MinIO does not implement these settings. The API reference describes them, and Terraform reads them."
 
 NEW = {
     "accelerate": "",
@@ -30,6 +34,7 @@ NEW = {
 
 
 @pytest.mark.parametrize(("name", "code"), NEW.items(), ids=NEW)
+@minio_differs("501", UNSERVED, cases="analytics|tiering|inventory|metrics|ownershipControls|publicAccessBlock")
 def test_a_new_bucket_has_none(main, bucket, name, code):
     answer = main.get(f"{bucket}?{name}")
     assert (answer.status, answer.code) == (404 if code else 200, code)
@@ -38,5 +43,8 @@ def test_a_new_bucket_has_none(main, bucket, name, code):
 
 @pytest.mark.parametrize("name", [name for name in NEW if name != "location"])
 @pytest.mark.parametrize("who", ["alt", "nobody"])
+@minio_differs(
+    "NotImplemented", UNSERVED, cases="analytics|tiering|inventory|metrics|ownershipControls|publicAccessBlock"
+)
 def test_others_are_not_told(request, bucket, name, who):
     assert request.getfixturevalue(who).get(f"{bucket}?{name}").code == "AccessDenied"

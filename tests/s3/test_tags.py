@@ -4,7 +4,14 @@ from urllib.parse import urlencode
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
+
+ASCII_TAGS = "MinIO refuses tags with letters beyond ASCII. In the service model, tags are Unicode strings."
+TOO_MANY = "MinIO uses BadRequest for too many tags. The API reference has InvalidTag for tags that fail validation."
+RESERVED = "MinIO accepts keys that begin with aws:. AWS reserves that prefix for its own tags."
+NO_TAGS_AT_CREATION = "MinIO ignores Tags in CreateBucket. The API reference describes them."
 
 
 def document(tags):
@@ -40,6 +47,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("tags", GOOD.values(), ids=GOOD)
+@minio_differs("400 == 200", ASCII_TAGS, cases="other alphabets")
 def test_tags_are_read_as_they_were_put(main, key, tags):
     main.put(key, b"x")
     assert main.put(f"{key}?tagging", document(tags.items())).status == 200
@@ -48,12 +56,15 @@ def test_tags_are_read_as_they_were_put(main, key, tags):
 
 
 @pytest.mark.parametrize("tags", GOOD.values(), ids=GOOD)
+@minio_differs("400 == 200", ASCII_TAGS, cases="other alphabets")
 def test_an_upload_brings_tags(main, key, tags):
     assert main.put(key, b"x", {"x-amz-tagging": urlencode(tags)}).status == 200
     assert tags_of(main, key) == tags
 
 
 @pytest.mark.parametrize(("tags", "code"), BAD.values(), ids=BAD)
+@minio_differs(r"\(200, ''\)", RESERVED, cases="of the system")
+@minio_differs("BadRequest", TOO_MANY, cases="eleven")
 def test_tags_that_cannot_be_change_nothing(main, key, tags, code):
     main.put(key, b"x", {"x-amz-tagging": "a=b"})
     answer = main.put(f"{key}?tagging", document(tags))
@@ -62,6 +73,8 @@ def test_tags_that_cannot_be_change_nothing(main, key, tags, code):
 
 
 @pytest.mark.parametrize(("tags", "code"), BAD.values(), ids=BAD)
+@minio_differs("200 == 400", RESERVED, cases="of the system")
+@minio_differs("BadRequest", TOO_MANY, cases="eleven")
 def test_an_upload_with_tags_that_cannot_be_stores_nothing(main, key, tags, code):
     answer = main.put(key, b"x", {"x-amz-tagging": urlencode(tags)})
     assert answer.status == 400 and answer.code in (code, "InvalidArgument")
@@ -69,11 +82,17 @@ def test_an_upload_with_tags_that_cannot_be_stores_nothing(main, key, tags, code
 
 
 @pytest.mark.parametrize("body", [b"", b"<Tagging>", b"<Tagging/>", b"<Other/>"], ids=["none", "cut", "empty", "other"])
+@minio_differs(
+    "'(InternalError|)' == ",
+    "MinIO fails with 500, or accepts a document without TagSet. The API reference has MalformedXML for both.",
+    cases="^(none|other|empty)$",
+)
 def test_what_is_no_document_of_tags_is_malformed(main, key, body):
     main.put(key, b"x")
     assert main.put(f"{key}?tagging", body).code == "MalformedXML"
 
 
+@minio_differs("403 == 200", "MinIO does not implement ACLs, so the object is not public.")
 def test_metadata_and_acl_stay_when_tags_change(main, nobody, key):
     said = {
         "x-amz-meta-colour": "blue",
@@ -141,6 +160,11 @@ def configuration(tags):
 
 
 @pytest.mark.parametrize("tags", GOOD.values(), ids=GOOD)
+@minio_differs(
+    "<404",
+    NO_TAGS_AT_CREATION,
+    cases="^(one|no value|ten|all signs|other alphabets|as long as can be|upper and lower case)$",
+)
 def test_a_bucket_is_made_with_its_tags(main, new_name, tags):
     target = f"/{new_name()}"
     assert main.put(target, configuration(tags.items())).status == 200
@@ -148,12 +172,17 @@ def test_a_bucket_is_made_with_its_tags(main, new_name, tags):
     assert main.delete(target).status == 204
 
 
+@minio_differs("assert '' ==", NO_TAGS_AT_CREATION)
 def test_no_bucket_is_made_with_tags_that_it_cannot_have(main, new_name):
     target = f"/{new_name()}"
     assert main.put(target, configuration([("a", "1"), ("a", "2")])).code == "InvalidTag"
     assert main.head(target).status == 404
 
 
+@minio_differs(
+    "MalformedXML",
+    "MinIO uses MalformedXML for too many tags. The API reference has InvalidTag for tags that fail validation.",
+)
 def test_tags_of_a_bucket(main, empty_bucket):
     target = f"{empty_bucket}?tagging"
     assert main.get(target).code == "NoSuchTagSet"

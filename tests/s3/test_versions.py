@@ -5,9 +5,15 @@ from base64 import b64encode
 
 import pytest
 
+from tests.s3.differences import minio_differs
 from tests.s3.test_multipart import Upload
 
 pytestmark = pytest.mark.cluster
+
+NO_FIRST_MARKER = (
+    "MinIO adds no marker for a key without versions. By the API reference, DeleteObject inserts one if versioning "
+    "is enabled."
+)
 
 HISTORIES = {
     # What is done to a key, and what its versions are then, newest first: bodies, `-` for a delete marker, and `null `
@@ -57,6 +63,12 @@ def shown(main, bucket):
 
 
 @pytest.mark.parametrize("history", HISTORIES)
+@minio_differs(r"\[\] == ", NO_FIRST_MARKER, cases="marker-of-nothing")
+@minio_differs(
+    r"\(204, False\)",
+    "MinIO sends no x-amz-delete-marker when it deletes a null marker. The API reference has it for every marker.",
+    cases="suspended-and-deleted|by-marker|marker-kept",
+)
 def test_a_history_is_listed_and_uncovered_version_by_version(main, empty_bucket, history):
     steps, versions = HISTORIES[history]
     do(main, empty_bucket, steps)
@@ -98,12 +110,19 @@ def test_a_delete_marker_is_no_object(main, empty_bucket):
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "DELETE"])
 @pytest.mark.parametrize("id", ["", "x"])
+@minio_differs(
+    "20[04] == 400",
+    "MinIO ignores an empty version id, and the API reference has no rule. We refuse it, so that an unset variable "
+    "cannot select the current version.",
+    cases="^-",
+)
 def test_what_is_no_id_is_refused(main, key, method, id):
     main.put(key, b"a")
     assert main.ask(method, f"{key}?versionId={id}").status == 400
     assert main.get(key).body == b"a"
 
 
+@minio_differs("assert '' ==", NO_FIRST_MARKER)
 def test_a_bucket_with_a_marker_is_not_empty(main, empty_bucket):
     do(main, empty_bucket, ["Enabled", "-"])
     assert main.delete(empty_bucket).code == "BucketNotEmpty"
@@ -135,6 +154,11 @@ def named(key, more=""):
     ],
     ids=["several", "absent", "quiet", "another-etag", "etag", "absent-etag", "null"],
 )
+@minio_differs(
+    r"\['(a', 'b|absent)'\] == ",
+    "MinIO ignores ETag in DeleteObjects. By the API reference, it makes the deletion conditional.",
+    cases="another-etag|absent-etag",
+)
 def test_each_object_of_a_list_has_its_outcome(main, empty_bucket, objects, deleted, errors):
     for key in ("a", "b"):
         main.put(f"{empty_bucket}/{key}", key.encode())
@@ -154,6 +178,12 @@ def test_each_object_of_a_list_has_its_outcome(main, empty_bucket, objects, dele
         (named("a") * 1001, None, "MalformedXML"),
     ],
     ids=["no-checksum", "another-checksum", "nothing", "no-key", "too-many"],
+)
+@minio_differs(
+    "'(InternalError|)' == ",
+    "MinIO does not validate the list or its checksum as the API reference requires: Content-MD5 protects the list, "
+    "and every object needs a Key.",
+    cases="checksum|no-key",
 )
 def test_a_list_that_cannot_be_deletes_nothing(main, empty_bucket, objects, headers, code):
     main.put(f"{empty_bucket}/a")

@@ -1,0 +1,51 @@
+"""Runs a MinIO server on loopback, so that the suite can be compared with a store that we did not write."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+
+from tests.support.cluster import until
+from tests.support.ports import PortBlock
+
+_STARTUP_S = 60.0
+
+
+@contextmanager
+def running_minio(program: str, directory: Path, keys: tuple[str, str], domain: str) -> Iterator[tuple[str, int]]:
+    """Yields the address of a new server with one drive in `directory`. keys: the root user's access key and secret."""
+    ports = PortBlock()
+    address = "127.0.0.1", ports.first
+    environ = {
+        "HOME": str(directory),
+        "MINIO_ROOT_USER": keys[0],
+        "MINIO_ROOT_PASSWORD": keys[1],
+        "MINIO_DOMAIN": domain,
+        "MINIO_UPDATE": "off",
+        "MINIO_BROWSER": "off",
+        "MINIO_CI_CD": "1",  # Allows a drive on the root file system.
+    }
+    log = directory / "minio.log"
+    command = [program, "server", "--quiet", "--address", "{}:{}".format(*address), str(directory / "drive")]
+    with log.open("wb") as output, subprocess.Popen(command, env=environ, stdout=output, stderr=output) as server:
+        try:
+            until(lambda: server.poll() is not None or _is_ready(address), f"MinIO is ready; see {log}", _STARTUP_S)
+            assert server.poll() is None, f"MinIO has exited: {log.read_text()[-1000:]}"
+            yield address
+        finally:
+            server.kill()
+            ports.release()
+
+
+def _is_ready(address: tuple[str, int]) -> bool:
+    connection = HTTPConnection(*address, timeout=5)
+    try:
+        connection.request("GET", "/minio/health/cluster")
+        return connection.getresponse().status == 200
+    except (OSError, HTTPException):
+        return False
+    finally:
+        connection.close()
