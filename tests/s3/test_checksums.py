@@ -7,9 +7,12 @@ from base64 import b64encode
 import anycrc
 import pytest
 
+from tests.s3.differences import minio_differs
 from tests.s3.signing import signed_chunks, unsigned_chunks
 
 pytestmark = pytest.mark.cluster
+
+OWN_CODE = "MinIO has its own code, XAmzContentChecksumMismatch. The API reference uses BadDigest for checksums."
 
 BODY = b"The quick brown fox jumps over the lazy dog" * 50
 
@@ -34,6 +37,10 @@ def value(algorithm, data=BODY):
 
 
 @each
+@minio_differs(
+    "KeyError.*x-amz-checksum-type",
+    "MinIO sends no x-amz-checksum-type. The API reference has it, always FULL_OBJECT for PutObject.",
+)
 def test_a_right_checksum_is_kept_and_shown_to_who_asks(main, key, algorithm):
     name = f"x-amz-checksum-{algorithm}"
     answer = main.put(key, BODY, {name: value(algorithm)})
@@ -54,6 +61,7 @@ def test_of_bodies_of_any_size(main, key, algorithm, size):
 
 
 @each
+@minio_differs("XAmzCo", OWN_CODE)
 def test_a_wrong_checksum_stores_nothing(main, key, algorithm):
     answer = main.put(key, BODY, {f"x-amz-checksum-{algorithm}": value(algorithm, b"other")})
     assert (answer.status, answer.code) == (400, "BadDigest")
@@ -62,12 +70,18 @@ def test_a_wrong_checksum_stores_nothing(main, key, algorithm):
 
 @each
 @pytest.mark.parametrize("text", ["", "bad", "AAAA", "%%%%"])
+@minio_differs(
+    r"\(200, ''\)|InvalidArgument",
+    "MinIO ignores an empty checksum, and uses InvalidArgument for other malformed ones. The API reference has no "
+    "rule; we use one code for every checksum that the body cannot match.",
+)
 def test_a_value_that_is_no_checksum_stores_nothing(main, key, algorithm, text):
     answer = main.put(key, BODY, {f"x-amz-checksum-{algorithm}": text})
     assert (answer.status, answer.code) == (400, "BadDigest")
     assert main.get(key).status == 404
 
 
+@minio_differs("XAmzCo", OWN_CODE)
 def test_a_wrong_checksum_leaves_what_was_there(main, key):
     main.put(key, b"old", {"x-amz-meta-a": "1"})
     assert main.put(key, b"new", {"x-amz-checksum-crc32": value("crc32")}).code == "BadDigest"
@@ -75,6 +89,9 @@ def test_a_wrong_checksum_leaves_what_was_there(main, key):
     assert (answer.body, answer.headers["x-amz-meta-a"]) == (b"old", "1")
 
 
+@minio_differs(
+    "InvalidArgument", "MinIO refuses the request too, with InvalidArgument. The API reference names no code."
+)
 def test_two_checksums_at_once_are_refused(main, key):
     both = {f"x-amz-checksum-{algorithm}": value(algorithm) for algorithm in ("crc32", "sha1")}
     assert main.put(key, BODY, both).code == "InvalidRequest"
@@ -97,6 +114,7 @@ def test_it_may_come_behind_a_body_that_is_not_signed(main, key, algorithm):
 
 
 @each
+@minio_differs("XAmzCo", OWN_CODE)
 def test_a_wrong_one_behind_the_body_stores_nothing(main, key, algorithm):
     name = f"x-amz-checksum-{algorithm}"
     answer = trailing(main, key, unsigned_chunks([BODY], {name: value(algorithm, b"other")}), name)

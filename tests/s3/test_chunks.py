@@ -6,6 +6,7 @@ import pytest
 
 from tests.replay.client import chunked, exchange
 from tests.s3.client import answer_of
+from tests.s3.differences import minio_differs
 from tests.s3.signing import signed_chunks
 
 pytestmark = pytest.mark.cluster
@@ -51,6 +52,16 @@ def _reordered(text):
 
 
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
+@minio_differs(
+    "BadRequest",
+    "MinIO refuses the body too, with BadRequest. We use codes from AWS's list of errors.",
+    cases="no signatures|no chunks at all",
+)
+@minio_differs(
+    "200 in",
+    "MinIO stores a body without its final chunk. We require that chunk, because its signature marks the end.",
+    cases="no last chunk",
+)
 def test_what_is_not_as_it_was_signed_stores_nothing(chunked_put, main, key, change):
     answer = chunked_put(key, lambda signer, seed: change(signed_chunks(signer, seed, [b"first", b"second"])), 11)
     assert answer.status in (400, 403)
@@ -66,6 +77,7 @@ def test_the_length_has_to_be_that_of_the_object(chunked_put, main, key, size):
 
 
 @pytest.mark.parametrize("size", ["", "x", "-1"])
+@minio_differs("500 in", "MinIO fails with 500. An invalid header is the client's error.", cases="^x$")
 def test_a_length_that_is_none(chunked_put, main, key, size):
     answer = chunked_put(key, lambda signer, seed: signed_chunks(signer, seed, [b"first"]), size)
     assert answer.status in (400, 411) and main.get(key).status == 404
@@ -78,6 +90,10 @@ def test_other_codings_of_the_content_stay(chunked_put, main, key):
     assert main.get(key).headers["content-encoding"] == "gzip"
 
 
+@minio_differs(
+    "411 == 200",
+    "MinIO requires Content-Length. We accept more on purpose: streaming clients and gateways send chunked bodies.",
+)
 def test_a_body_without_content_length(main, key):
     """Transfer-Encoding: chunked, below which the body is as it was signed."""
     headers = {"Host": main.host_header, "Transfer-Encoding": "chunked"}

@@ -6,6 +6,8 @@ from base64 import b64encode
 
 import pytest
 
+from tests.s3.differences import minio_differs
+
 pytestmark = pytest.mark.cluster
 
 
@@ -140,6 +142,11 @@ def test_conditions_of_writes(main, alt, path, condition, headers, is_met):
     assert alt.put(f"{path}/new", b"x", headers).status == (200 if is_met else 403)
 
 
+@minio_differs(
+    "Differing items",
+    "MinIO returns an equivalent policy with every value as a list. We return the text that was stored, so that "
+    "tools see no change.",
+)
 def test_a_policy_is_set_read_replaced_and_removed(main, path):
     assert main.get(f"{path}?policy").code == "NoSuchBucketPolicy"
     for action in ("s3:GetObject", "s3:ListBucket"):
@@ -162,6 +169,16 @@ WRONG = {
 
 
 @pytest.mark.parametrize("made", WRONG.values(), ids=WRONG)
+@minio_differs(
+    "PolicyTooLarge",
+    "MinIO refuses it too, with PolicyTooLarge. The service model's list of errors has no such code.",
+    cases="too long",
+)
+@minio_differs(
+    "assert '' ==",
+    "MinIO accepts an unknown action. We refuse it, so that a misspelled Deny is never void.",
+    cases="an action that there is not",
+)
 def test_what_is_no_policy(main, path, made):
     assert main.put(f"{path}?policy", made(path)).code == "MalformedPolicy"
     assert main.get(f"{path}?policy").code == "NoSuchBucketPolicy"
@@ -169,6 +186,11 @@ def test_what_is_no_policy(main, path, made):
 
 @pytest.mark.parametrize(
     ("principal", "expected"), [("*", "true"), ({"AWS": "arn:aws:iam::123456789012:root"}, "false")]
+)
+@minio_differs(
+    "FALSE",
+    "MinIO writes FALSE, even for a policy that lets everybody read. IsPublic is a boolean, which botocore reads in "
+    "lower case only.",
 )
 def test_whether_a_policy_is_public(main, path, principal, expected):
     answer = main.put(f"{path}?policy", policy(path, {"Action": "s3:GetObject", "Principal": principal}))

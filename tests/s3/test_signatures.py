@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.s3.differences import minio_differs
 from tests.s3.signing import EMPTY_SHA256
 
 pytestmark = pytest.mark.cluster
@@ -12,9 +13,9 @@ pytestmark = pytest.mark.cluster
 MINUTE_S = 60
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def known(main, bucket):
-    """An object that is there."""
+    """An object that is there. Each test gets it anew, in case an endpoint has accepted a forged request."""
     main.put(f"{bucket}/known", b"known")
     return f"{bucket}/known"
 
@@ -81,6 +82,16 @@ def _without(headers, name):
 
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
 @pytest.mark.parametrize("method", ["GET", "PUT"])
+@minio_differs(
+    "<400",
+    "MinIO refuses these too, but with 400. A signature that does not match is 403 in AWS's list of errors.",
+    cases="GET-a parameter more|a signed header gone|PUT-a copy made",
+)
+@minio_differs(
+    "<200",
+    "MinIO accepts x-amz-* headers that are not signed. Signature version 4 requires all of them to be signed.",
+    cases="GET-a copy made|a header more|another ACL",
+)
 def test_what_was_signed_cannot_be_changed_on_the_way(main, known, method, change):
     headers = signed_headers(main, method, known, x_amz_meta_a="1")
     method, target, headers = change(method, known, headers)
@@ -102,12 +113,19 @@ def test_what_was_signed_cannot_be_changed_on_the_way(main, known, method, chang
     ],
     ids=lambda text: text[:60],
 )
+@minio_differs(
+    "MissingFields|ametersError|InvalidAccessKeyId",
+    "MinIO refuses these with other codes. AWS's list of errors has AuthorizationHeaderMalformed.",
+)
 def test_an_authorization_that_cannot_be_read(main, known, authorization):
     headers = signed_headers(main, "GET", known) | {"authorization": authorization}
     answer = main.send("GET", known, headers=headers)
     assert (answer.status, answer.code) == (400, "AuthorizationHeaderMalformed")
 
 
+@minio_differs(
+    "assert False", "MinIO leaves out StringToSign. We include it, because it shows what a gateway has changed."
+)
 def test_the_answer_to_a_wrong_signature_says_what_was_expected_and_no_secret(main, known):
     answer = replace(main, signer=replace(main.signer, secret="wrong")).get(known)
     assert answer.xml.findtext("StringToSign", "").startswith("AWS4-HMAC-SHA256\n")
@@ -180,12 +198,16 @@ def test_a_signed_url_may_say_how_the_answer_looks(nobody, main, known):
     assert (headers["content-type"], headers["content-disposition"]) == ("text/plain", "attachment; filename=a")
 
 
+@minio_differs(
+    "400 == 403", "MinIO refuses it too, but with 400. A signature that does not match is 403 in AWS's list of errors."
+)
 def test_a_header_that_a_url_demands_has_to_come(nobody, main, key):
     url = main.url("PUT", key, content_type="text/plain")
     assert nobody.send("PUT", url, b"x").status == 403
     assert nobody.send("PUT", url, b"x", {"content-type": "text/plain"}).status == 200
 
 
+@minio_differs("InvalidTokenId", "MinIO has its own code, InvalidTokenId. AWS's list of errors has InvalidToken (400).")
 def test_any_text_is_no_session_token(main, known):
     answer = main.get(known, {"x-amz-security-token": "token"})
     assert (answer.status, answer.code) == (400, "InvalidToken")
