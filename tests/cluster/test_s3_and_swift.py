@@ -6,7 +6,7 @@ import pytest
 
 from tests.s3.client import Client
 from tests.s3.signing import UNSIGNED, Signer
-from tests.s3.test_multipart import Upload
+from tests.s3.uploads import Upload
 from tests.support.cluster import Cluster, objstore
 
 pytestmark = pytest.mark.cluster

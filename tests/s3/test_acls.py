@@ -6,7 +6,7 @@ Buckets are made with x-amz-object-ownership: ObjectWriter, without which AWS ta
 import pytest
 
 from tests.s3.differences import minio_differs
-from tests.s3.test_multipart import Upload
+from tests.s3.uploads import Upload
 
 pytestmark = pytest.mark.cluster
 

@@ -7,7 +7,7 @@ import pytest
 
 from tests.s3.client import quoted
 from tests.s3.differences import minio_differs
-from tests.s3.test_multipart import Upload
+from tests.s3.uploads import Upload
 
 pytestmark = pytest.mark.cluster
 

@@ -6,7 +6,7 @@ from base64 import b64encode
 import pytest
 
 from tests.s3.differences import minio_differs
-from tests.s3.test_multipart import Upload
+from tests.s3.uploads import Upload
 
 pytestmark = pytest.mark.cluster
 
