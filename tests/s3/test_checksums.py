@@ -141,6 +141,11 @@ UNVERIFIABLE = {
 
 
 @pytest.mark.parametrize(("headers", "code"), UNVERIFIABLE.values(), ids=UNVERIFIABLE)
+@minio_differs(
+    r"\(200, ''\)|XAmzCo|InvalidArgument",
+    "MinIO ignores most of these, and refuses the others with other codes. The API reference requires 400 for a "
+    "declared checksum that is absent or of another algorithm.",
+)
 def test_a_checksum_that_cannot_be_verified_is_refused_by_every_operation(main, key, headers, code):
     upload = main.ask("POST", f"{key}?uploads").xml.findtext("UploadId")
     for target in (key, f"{key}?partNumber=1&uploadId={upload}", f"{key}?tagging"):
@@ -170,12 +175,19 @@ BAD_TRAILERS = {
 
 
 @pytest.mark.parametrize(("announced", "trailers", "headers"), BAD_TRAILERS.values(), ids=BAD_TRAILERS)
+@minio_differs(
+    "200 == 400",
+    "MinIO stores the object although the checksums contradict each other. We verify every checksum or refuse the "
+    "request.",
+    cases="in both places|a wrong header beside it|another algorithm declared",
+)
 def test_a_trailer_that_contradicts_the_headers_stores_nothing(main, key, announced, trailers, headers):
     assert trailing(main, key, unsigned_chunks([BODY], trailers), announced, headers).status == 400
     assert main.get(key).status == 404
 
 
 @each
+@minio_differs("None == ", "MinIO ignores x-amz-checksum-algorithm on a copy. The API reference has it for CopyObject.")
 def test_a_copy_gets_the_checksum_that_it_asks_for(main, key, algorithm):
     main.put(f"{key}-source", BODY, CRC32)
     answer = main.put(
@@ -185,6 +197,10 @@ def test_a_copy_gets_the_checksum_that_it_asks_for(main, key, algorithm):
     assert main.head(key, {"x-amz-checksum-mode": "ENABLED"}).headers[f"x-amz-checksum-{algorithm}"] == value(algorithm)
 
 
+@minio_differs(
+    "InvalidArgument",
+    "MinIO refuses it too, with InvalidArgument. We use InvalidRequest for every conflict of algorithms in an upload.",
+)
 def test_an_upload_is_not_completed_with_a_checksum_of_another_algorithm(main, key):
     kind = {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": "FULL_OBJECT"}
     upload = f"{key}?uploadId={main.ask('POST', f'{key}?uploads', headers=kind).xml.findtext('UploadId')}"

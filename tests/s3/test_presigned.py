@@ -5,10 +5,19 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
+from tests.s3.differences import minio_differs
 from tests.s3.signing import UNSIGNED, sha256
 from tests.s3.test_checksums import BODY, value
 
 pytestmark = pytest.mark.cluster
+
+IGNORES = (
+    "MinIO ignores most x-amz-* parameters of a presigned URL. The JavaScript SDK moves these headers into the "
+    "query, so they have to take effect."
+)
+UNSIGNED_V2 = (
+    "MinIO leaves x-amz-* parameters out of a version 2 signature. botocore signs them as headers, and we follow it."
+)
 
 
 def url_v4(client, method, target, headers=()):
@@ -34,6 +43,8 @@ def test_a_url_reads_and_writes(presign, nobody, key):
     assert nobody.send("GET", presign("GET", key)).body == b"by URL"
 
 
+@minio_differs("403 == 200", UNSIGNED_V2, cases="url_v2")
+@minio_differs("KeyError", IGNORES, cases="url_v4")
 def test_metadata_acl_tags_and_checksum_take_effect(presign, nobody, main, key):
     metadata = {"x-amz-meta-a-b": "two  spaces+", "x-amz-meta-a_b": "voilà"}
     headers = metadata | {"x-amz-acl": "public-read", "x-amz-tagging": "a=b%20c", "x-amz-checksum-sha1": value("sha1")}
@@ -45,6 +56,8 @@ def test_metadata_acl_tags_and_checksum_take_effect(presign, nobody, main, key):
     assert nobody.get(key).body == BODY
 
 
+@minio_differs("403 == 200", UNSIGNED_V2, cases="url_v2")
+@minio_differs("b'' == ", IGNORES, cases="url_v4")
 def test_a_copy_source_copies(presign, nobody, main, key):
     main.put(f"{key}%20source", b"original")
     assert nobody.send("PUT", presign("PUT", key, {"x-amz-copy-source": f"{key}%20source"})).status == 200
@@ -64,12 +77,17 @@ REFUSED = {
 
 
 @pytest.mark.parametrize(("headers", "status", "code"), REFUSED.values(), ids=REFUSED)
+@minio_differs("SignatureDoesNotMatch", UNSIGNED_V2, cases="url_v2")
+@minio_differs(r"\(200, ''\)", IGNORES, cases="url_v4")
 def test_a_parameter_is_checked_like_the_header(presign, nobody, main, key, headers, status, code):
     answer = nobody.send("PUT", presign("PUT", key, headers), BODY)
     assert (answer.status, answer.code) == (status, code)
     assert main.get(key).status == 404
 
 
+@minio_differs(
+    "XAmzCo", "MinIO has its own code, XAmzContentChecksumMismatch. The API reference uses BadDigest for checksums."
+)
 def test_the_javascript_sdks_placeholder_checksum_is_not_verified_or_stored(nobody, main, key):
     headers = {"x-amz-checksum-crc32": "AAAAAA==", "x-amz-sdk-checksum-algorithm": "CRC32"}
     assert nobody.send("PUT", url_v4(main, "PUT", key, headers), BODY).status == 200
@@ -77,6 +95,9 @@ def test_the_javascript_sdks_placeholder_checksum_is_not_verified_or_stored(nobo
     assert main.put(key, BODY, headers).code == "BadDigest"
 
 
+@minio_differs(
+    "400 == 204", "MinIO refuses this policy, which has the condition key s3:x-amz-acl. AWS's policies have that key."
+)
 def test_a_policy_sees_a_parameter_as_the_header(presign, nobody, main, empty_bucket):
     policy = (
         '{"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject",'
@@ -88,6 +109,11 @@ def test_a_policy_sees_a_parameter_as_the_header(presign, nobody, main, empty_bu
         assert nobody.send("PUT", presign("PUT", f"{empty_bucket}/k", {"x-amz-acl": acl}), b"x").status == status
 
 
+@minio_differs(
+    "200 == 403",
+    "MinIO accepts x-amz-* headers that are not signed. Signature version 4 requires all of them to be signed.",
+    cases="url_v4",
+)
 def test_a_header_cannot_replace_or_extend_the_parameters(presign, nobody, main, key):
     url = presign("PUT", key, {"x-amz-acl": "private"})
     for headers in ({"x-amz-acl": "public-read"}, {"x-amz-meta-more": "1"}):
@@ -105,6 +131,12 @@ def test_version_2_signs_a_header_whether_or_not_it_is_also_a_parameter(nobody, 
     ["x-amz-acl=public-read", "X-Amz-Acl=public-read", "x%2Damz-acl=public-read", "x-amz-copy-source=a/b",
      "x-amz-meta-a=1", "acl", "%61cl", "t%61gging", "version%49d=null", "attributes"],
 )  # fmt: skip
+@minio_differs(
+    r"\((400|500), ",
+    "MinIO fails with other errors. We check the signature first, so that a changed URL is always 403.",
+    cases="t%61gging$|-attributes$|url_v2-(acl|%61cl)$",
+)
+@minio_differs(r"\(200, ''\)", UNSIGNED_V2, cases="(?i)url_v2-x(-|%2D)amz")
 def test_an_appended_parameter_invalidates_the_url(presign, nobody, main, key, added):
     main.put(key, b"old")
     for method in ("PUT", "GET"):
@@ -113,11 +145,17 @@ def test_an_appended_parameter_invalidates_the_url(presign, nobody, main, key, a
     assert main.get(key).body == b"old"
 
 
+@minio_differs("NotImplemented", "MinIO has no ownership controls, and says so before it checks the signature.")
 def test_a_url_for_a_listing_cannot_read_the_buckets_settings(presign, nobody, bucket):
     assert nobody.send("GET", presign("GET", bucket)).status == 200
     assert nobody.send("GET", presign("GET", bucket) + "&ownershipControls").code == "SignatureDoesNotMatch"
 
 
+@minio_differs(
+    "200 in",
+    "MinIO accepts the changed version 2 URL. We refuse it, because the URL was signed for a part only.",
+    cases="url_v2",
+)
 def test_a_url_for_a_part_cannot_overwrite_the_object(presign, nobody, main, key):
     main.put(key, b"old")
     url = presign("PUT", f"{key}?partNumber=1&uploadId=7").replace("1&uploadId=7", "1%26uploadId%3D7")
@@ -125,12 +163,18 @@ def test_a_url_for_a_part_cannot_overwrite_the_object(presign, nobody, main, key
     assert main.get(key).body == b"old"
 
 
+@minio_differs("403 == 200", "MinIO does not implement ACLs, so the bucket is not public.")
 def test_the_parameters_of_an_anonymous_request_are_not_headers(nobody, main, empty_bucket):
     main.put(f"{empty_bucket}?acl", headers={"x-amz-acl": "public-read-write"})
     assert nobody.send("PUT", f"{empty_bucket}/k?x-amz-meta-a=1", b"x").status == 200
     assert "x-amz-meta-a" not in main.get(f"{empty_bucket}/k").headers
 
 
+@minio_differs(
+    "KeyError",
+    "MinIO does not serve this version 2 URL. botocore signs response overrides for version 2, and we follow it.",
+    cases="url_v2",
+)
 def test_a_file_name_in_the_response_may_have_any_letter(presign, nobody, main, key):
     main.put(key, b"x")
     disposition = 'attachment; filename="größe & a+b.txt"'
@@ -139,6 +183,9 @@ def test_a_file_name_in_the_response_may_have_any_letter(presign, nobody, main, 
         assert nobody.send("GET", spelled).headers["content-disposition"] == disposition
 
 
+@minio_differs(
+    "InvalidRequest", "MinIO refuses it too, with InvalidRequest. The service model names no code for two signatures."
+)
 def test_a_request_has_one_signature(main, key):
     assert main.get(main.url("GET", key)).code == "InvalidArgument"
 
@@ -157,12 +204,14 @@ def test_the_credentials_of_a_gateway_do_not_affect_a_url(presign, nobody, key):
         ("STREAMING-AWS4-HMAC-SHA256-PAYLOAD", 400, "InvalidRequest"),
     ],
 )
+@minio_differs("SignatureDoesNotMatch", UNSIGNED_V2)
 def test_version_2_verifies_the_sha256_of_the_body(nobody, main, key, content, status, code):
     answer = nobody.send("PUT", url_v2(main, "PUT", key, {"x-amz-content-sha256": content}), BODY)
     assert (answer.status, answer.code) == (status, code)
     assert main.get(key).status == (200 if status == 200 else 404)
 
 
+@minio_differs("403 == 200", "MinIO refuses this signature. boto3 signs CreateBucket in this way, so we accept it.")
 def test_version_2_may_sign_a_buckets_path_with_a_final_slash(nobody, main, bucket, key):
     assert nobody.send("GET", url_v2(main, "GET", f"{bucket}/").replace("/?", "?")).status == 200
     for path in (key, "/" + quote(key[1:], safe="")):

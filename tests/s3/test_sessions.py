@@ -153,7 +153,8 @@ def filled(main, bucket):
 @minio_differs("400 == 200", "MinIO refuses a session policy with NotAction. IAM's policy language has that element.")
 @minio_differs(
     "403 in",
-    "MinIO needs a further action for these. We require only the action that AWS names after the operation.",
+    "MinIO needs a further action for these, and the API reference also names s3:DeleteObject and s3:GetObject. We "
+    "require an Allow only for the operation's own action, so that existing policies keep working.",
     cases="^(DELETE of a version|attributes)$",
 )
 def test_a_policy_says_all_that_they_may_do(limited, filled, action, use):

@@ -4,9 +4,12 @@ import pytest
 
 from tests.replay.client import exchange
 from tests.s3.client import quoted
+from tests.s3.differences import minio_differs
 from tests.s3.test_signatures import signed_headers
 
 pytestmark = pytest.mark.cluster
+
+NO_BUCKET = "MinIO returns AccessDenied. AWS's list of errors has NoSuchBucket, and bucket names are no secret."
 
 
 @pytest.fixture(scope="module")
@@ -37,6 +40,11 @@ def test_the_names_of_the_signature_may_be_encoded_too(main, listed):
     assert main.send("GET", main.url("GET", listed).replace("X-Amz-", "X%2DAmz%2D")).status == 200
 
 
+@minio_differs(
+    "assert '' ==",
+    "MinIO accepts two values for a parameter. We refuse them, because a signature sorts the values and so does not "
+    "protect their order.",
+)
 def test_a_signed_parameter_has_one_value(main, listed):
     assert main.get(f"{listed}?prefix=a&prefix=b").code == "InvalidArgument"
     assert main.get(f"{listed}?prefix=a&prefix=a").status == 200
@@ -47,6 +55,10 @@ def names_in_response(client, method, target, **headers):
     return {name for name, _ in exchange(client.address, client.outgoing(method, target, b"", sent)).headers}
 
 
+@minio_differs(
+    "Extra items",
+    "MinIO capitalizes x-amz-request-id and x-amz-id-2. The service model spells x-amz-* headers in lower case.",
+)
 def test_response_headers_are_spelled_as_by_aws(main, key):
     assert {"ETag", "x-amz-request-id", "x-amz-id-2"} <= names_in_response(main, "PUT", key, X_Amz_Meta_Colour="red")
     expected = {"ETag", "Last-Modified", "Content-Type", "Content-Length", "Accept-Ranges", "x-amz-meta-colour"}
@@ -64,6 +76,11 @@ def test_response_headers_are_spelled_as_by_aws(main, key):
         ("gzip, aws-chunked", "gzip"),
         ("aws-chunked", None),
     ],
+)
+@minio_differs(
+    "'gzip, aws-chunked' ==",
+    "MinIO keeps aws-chunked in this spelling. It describes the transfer and not the stored object, so we remove it.",
+    cases="^gzip, aws-chunked",
 )
 def test_content_encoding_is_returned_as_it_was_sent(main, key, sent, returned):
     main.put(key, b"x", {"content-encoding": sent})
@@ -90,12 +107,14 @@ def test_metadata_names_with_a_dash_and_an_underscore_are_different_names(main, 
 
 @pytest.mark.parametrize("path", ["", "/", "?list-type=2", "/key", "/a/b", "/a/b/c/d", "/AUTH_main/c/o"])
 @pytest.mark.parametrize("method", ["GET", "HEAD", "DELETE"])
+@minio_differs(r"\(403, ", NO_BUCKET)
 def test_an_anonymous_request_for_a_missing_bucket_gets_s3s_error(nobody, new_name, method, path):
     answer = nobody.send(method, f"/{new_name()}{path}")
     assert (answer.status, answer.code) == (404, "" if method == "HEAD" else "NoSuchBucket")
     assert answer.headers["content-type"] == "application/xml" and answer.headers["x-amz-request-id"]
 
 
+@minio_differs("AccessDenied", NO_BUCKET)
 def test_an_anonymous_request_creates_nothing(nobody, new_name):
     name = new_name()
     assert nobody.put(f"/{name}").code == "AccessDenied"
