@@ -16,12 +16,14 @@ from objstore.container.handlers import put, read, replicate, rows, shards
 from objstore.container.reports import Reports
 from objstore.container.service import ContainerService
 from objstore.container.settings import ContainerServerSettings
+from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.db.container import KIND
 from objstore.dbserver.node import DatabaseNode
 from objstore.http.client import ConnectionPool, request
 from objstore.http.dispatch import BackendApp, Handler
 from objstore.http.request import Request
 from objstore.http.response import Response
+from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.db_level import DatabaseLevels
 from objstore.ring import local
@@ -47,10 +49,11 @@ def make_app(
     account_nodes: Callable[[str], Sequence[Target]] | None = None,
     is_handoff: Callable[[str, int], bool] = lambda device, partition: False,
     unresponsive: UnresponsiveServers | None = None,
+    shards: ShardUpkeep | None = None,
 ) -> BackendApp:
     """send, unresponsive: how account servers get reports and are left alone (tests pass their own). account_nodes: who
     keeps an account; None: changed counts are not reported from here, and neither are those of a device and partition
-    that is_handoff."""
+    that is_handoff. shards: reports the counts of shards to their roots."""
     updates = AccountUpdates(
         send or _sender(settings.conn_timeout),
         timeout_s=settings.node_timeout,
@@ -64,7 +67,14 @@ def make_app(
         account_updates=updates,
         realms=LiveRealms(cluster.swift_dir, clock.monotonic),
         reports=account_nodes
-        and Reports(updates, account_nodes, interval_s=settings.report_interval, logger=logger, is_handoff=is_handoff),
+        and Reports(
+            updates,
+            account_nodes,
+            interval_s=settings.report_interval,
+            logger=logger,
+            is_handoff=is_handoff,
+            shards=shards,
+        ),
     )
     handlers: dict[str, Handler] = {
         "DELETE": partial(_delete, service),
@@ -86,7 +96,12 @@ def app_factory(global_conf: dict[str, str], **local_conf: str) -> BackendApp:
     cluster = load_cluster(swift_dir_of(global_conf))
     server = settings_for(ServerSettings, global_conf, {})
     is_handoff = _handoffs(cluster, server.bind_ip, server.bind_port or ROLE_PORTS["container-server"])
-    return make_app(settings, cluster, SystemClock(), account_nodes=_account_nodes(cluster), is_handoff=is_handoff)
+    clock, ring = SystemClock(), ReloadingRing(cluster.swift_dir / "container.ring.gz")
+    timeouts = Timeouts(settings.conn_timeout, settings.node_timeout)
+    calls = NodeClient("container-server", timeouts, unresponsive=UnresponsiveServers())
+    shards = ShardUpkeep(calls, lambda: ring.current, cluster.secrets, clock)
+    accounts = _account_nodes(cluster)
+    return make_app(settings, cluster, clock, account_nodes=accounts, is_handoff=is_handoff, shards=shards)
 
 
 def _account_nodes(cluster: Cluster) -> Callable[[str], Sequence[Target]]:

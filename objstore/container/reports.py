@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 
 from objstore.container.account_update import AccountUpdates
 from objstore.container.reported import IN_DOUBT, facts, is_acknowledged_by_all, is_in_doubt, needs_report
+from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.headers import title
 from objstore.core.names import BackendPath
 from objstore.db.container import ContainerBroker
@@ -37,8 +38,11 @@ class Reports:
         interval_s: float,
         logger: logging.Logger,
         is_handoff: Callable[[str, int], bool] = lambda device, partition: False,
+        shards: ShardUpkeep | None = None,
     ) -> None:
-        """is_handoff: whether a partition's containers belong on other devices than this."""
+        """is_handoff: whether a partition's containers belong on other devices than this. shards: reports the counts
+        of a shard to its root as well."""
+        self._shards = shards
         self._is_handoff = is_handoff
         self._updates = updates
         self._nodes_of = nodes_of
@@ -65,7 +69,8 @@ class Reports:
         nodes = self._nodes_of(path.account)
         statuses = self._updates.report(nodes, path, info, [(title(OVERRIDE_DELETED), "yes")])
         successes = sum(status is not None and is_success(status) for status in statuses)
-        if not is_acknowledged_by_all(successes, len(nodes)):
+        is_root_updated = self._shards is None or self._shards.report_counts(broker, info)
+        if not (is_root_updated and is_acknowledged_by_all(successes, len(nodes))):
             if not is_in_doubt(info):
                 broker.reported(*IN_DOUBT)
             return False

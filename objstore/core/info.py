@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from objstore.core.headers import is_true
 
+SHARDED_STATES = ("sharding", "sharded")
 _EMPTY: Mapping[str, str] = {}
 _UNUSED: Mapping[str, int] = {}
 
@@ -53,6 +54,11 @@ class ContainerInfo:
     @property
     def exists(self) -> bool:
         return 200 <= self.status < 300
+
+    @property
+    def is_sharded(self) -> bool:
+        """Whether its rows are in shard containers, or are being moved there."""
+        return self.sharding_state in SHARDED_STATES
 
     @property
     def is_closed(self) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import sqlite3
 import uuid
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -19,9 +20,9 @@ from objstore.db import metadata as meta
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import Kind
 from objstore.db.location import CONTAINERS, epoch_of
-from objstore.db.merge import ObjectRow
+from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.rows import merge_object_rows
-from objstore.db.walk import walk
+from objstore.db.walk import rows_and_tombstones, walk
 from objstore.wire.shard_range import ShardRange
 
 KIND = Kind(
@@ -45,6 +46,7 @@ _LIST = f"SELECT {listing_row.JSON} FROM object"
 _LIST_OF_PATH = f"SELECT name, {listing_row.JSON} FROM object"
 _LIST_TREE = f"SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {listing_row.JSON} END FROM object"
 """Of an object in a subdirectory only the name counts: its JSON, and its row in the table, are not worth the time."""
+_ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
 _OF_POLICY = " AND storage_policy_index = ?"
 _HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
 
@@ -96,10 +98,11 @@ class PolicyUsage:
 
 @dataclass(frozen=True, slots=True)
 class ContainerState:
-    """One view for a HEAD. sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED."""
+    """One view for a HEAD. sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED. layout: see shards.layout."""
 
     info: ContainerInfo
     sharding: str
+    layout: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,7 +181,7 @@ class ContainerBroker:
         # While sharding the rows are still in the retiring database; what changed since is in the fresh one.
         old = self.database.read(read_info, path=files[0], fresh=False)
         info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
-        return ContainerState(info, SHARDING)
+        return ContainerState(info, SHARDING, current.layout)
 
     def listing(self, selection: Selection, policy_index: int) -> bytes:
         """A page as a JSON list of objects and subdirectories. policy_index: whose rows.
@@ -189,6 +192,20 @@ class ContainerBroker:
         return self.database.read(
             lambda connection: read_listing(connection, selection, policy_index), path=files[0] if files else None
         )
+
+    def rows(self, selection: Selection, policy_index: int) -> list[ObjectRow]:
+        """The first rows of a selection, tombstones included, merged from both files while sharding."""
+
+        def read(connection: sqlite3.Connection) -> list[ObjectRow]:
+            found = rows_and_tombstones(connection, _ROWS, _OF_POLICY, (policy_index,), selection)
+            return [ObjectRow._make(row) for row in found]
+
+        retiring = self.database.location.files()[:-1]
+        found = self.database.read(read)
+        for path in retiring:
+            with suppress(NotFound):  # The sharder has just finished, so the shards have these rows.
+                found += self.database.read(read, path=path, fresh=False)
+        return sorted(merge_objects(found).values(), reverse=selection.reverse)[: selection.limit]
 
     def shard_for_update(self, name: str) -> ShardRange | None:
         """The shard that takes a name's row; None: this container does."""
@@ -206,6 +223,10 @@ class ContainerBroker:
         """Merge reports of shard ranges, durably."""
         self.database.write(lambda connection: shards.merge_ranges(connection, ranges))
 
+    def merge_shard_counts(self, ranges: Sequence[ShardRange]) -> None:
+        """Merge only the counts of shard ranges, durably."""
+        self.database.write(lambda connection: shards.merge_counts(connection, ranges))
+
     def policies(self) -> dict[int, PolicyUsage]:
         """Counts of every policy that has rows here; more than the container's own: misplaced ones."""
         return self.database.read(read_policies)
@@ -222,18 +243,23 @@ class ContainerBroker:
         was deleted and asks for none. An older PUT than the deletion changes nothing (is_stale)."""
 
         def change(connection: sqlite3.Connection) -> PutResult:
-            before = read_info(connection)
+            before = read_totals(connection)
             if before.is_deleted:
                 if before.delete_timestamp >= timestamp.internal:
                     return PutResult(before, False, is_stale=True)
                 index = default_index if policy_index is None else policy_index
+                if shards.layout(connection):
+                    # Its shards outlive the deletion, and they keep the policy that they were created with.
+                    index = before.storage_policy_index
+                    if policy_index not in (None, index):
+                        return PutResult(before, False, is_mismatch=True)
                 set_policy(connection, before, index, timestamp.internal)
                 connection.execute("UPDATE container_info SET status_changed_at = ?", (timestamp.internal,))
             elif policy_index is not None and policy_index != before.storage_policy_index:
                 return PutResult(before, False, is_mismatch=True)
             raise_timestamp(connection, "put_timestamp", timestamp)
             update_metadata(connection, before, items, check)
-            return PutResult(read_info(connection), before.is_deleted)
+            return PutResult(read_totals(connection), before.is_deleted)
 
         return self.database.write(change)
 
@@ -244,7 +270,7 @@ class ContainerBroker:
         stays as it is."""
 
         def change(connection: sqlite3.Connection) -> ContainerInfo:
-            before = read_info(connection)
+            before = read_totals(connection)
             if not before.is_deleted:
                 if timestamp is not None:
                     raise_timestamp(connection, "put_timestamp", timestamp)
@@ -256,11 +282,14 @@ class ContainerBroker:
     def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
         """Delete an empty container; of one that is not empty, or was put later, nothing is lost: see the result.
         is_final: one that was put later was made anew by that, and loses its older metadata."""
+        retiring = self.database.location.files()[:-1]
+        is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
 
         def change(connection: sqlite3.Connection) -> DeleteResult:
-            before = read_info(connection)
+            before = read_totals(connection)
             existed = not before.is_deleted
-            if not is_empty(connection):
+            has_sharded_objects = shards.is_root(before) and shards.hold_objects(connection)
+            if has_sharded_objects or not (is_retiring_empty and is_empty(connection)):
                 return DeleteResult(before, existed, is_empty=False)
             mark_deleted(connection, before, timestamp)
             if is_final and before.put_timestamp > timestamp.internal:
@@ -340,6 +369,15 @@ def read_info(connection: sqlite3.Connection) -> ContainerInfo:
     return ContainerInfo._make(row)
 
 
+def read_totals(connection: sqlite3.Connection) -> ContainerInfo:
+    """As read_info, but a sharded root has the counts of its shards. Raises MissingStat."""
+    info = read_info(connection)
+    if not (shards.is_finished(connection) and shards.is_root(info)):
+        return info
+    object_count, bytes_used = shards.usage(connection)
+    return info._replace(object_count=object_count, bytes_used=bytes_used)
+
+
 def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int) -> bytes:
     """A page of the rows of one policy, as a JSON list."""
     select, where = _LIST, _OF_POLICY
@@ -358,16 +396,15 @@ def read_listing(connection: sqlite3.Connection, selection: Selection, policy_in
 
 def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
     """The state of a database whose file name has this epoch."""
-    info = read_info(connection)
-    if epoch is None:
-        return ContainerState(info, UNSHARDED)
-    own = shards.own_range(connection)
+    layout = shards.layout(connection)
+    info = read_totals(connection) if layout else read_info(connection)
+    own = None if epoch is None else shards.own_range(connection)
     if own is None or own.epoch != epoch:
-        return ContainerState(info, UNSHARDED)
+        return ContainerState(info, UNSHARDED, layout)
     if not shards.read_ranges(connection):
         return ContainerState(info, COLLAPSED)
     object_count, bytes_used = shards.usage(connection)
-    return ContainerState(info._replace(object_count=object_count, bytes_used=bytes_used), SHARDED)
+    return ContainerState(info._replace(object_count=object_count, bytes_used=bytes_used), SHARDED, layout)
 
 
 def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:

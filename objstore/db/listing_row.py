@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import Any
 
 from objstore.core.timestamp import decode
-from objstore.db.merge import BYTES, parameters_of, split_bytes
+from objstore.db.merge import BYTES, ObjectRow, parameters_of, split_bytes
 
 _VALUES = {
     "bytes": f"CASE WHEN instr(content_type, '{BYTES}') THEN listed_size(content_type, size) ELSE size END",
@@ -39,6 +39,17 @@ _INTEGER_MAX = (1 << 63) - 1
 def joined(page: Iterable[tuple[Any, ...] | str]) -> bytes:
     """The JSON list of a page: rows, whose last column is JSON, and subdirectories."""
     return f"[{','.join([_subdir(item) if isinstance(item, str) else item[-1] for item in page])}]".encode()
+
+
+def item_of(row: ObjectRow) -> dict[str, Any]:
+    """The same item as JSON above, for a row that was merged outside of SQLite."""
+    return {
+        "bytes": _listed_size(row.content_type, row.size),
+        "hash": row.etag,
+        "name": row.name,
+        "content_type": _listed_type(row.content_type) if ";" in row.content_type else row.content_type,
+        "last_modified": _listed_time(row.created_at),
+    }
 
 
 def add_functions(connection: sqlite3.Connection) -> None:

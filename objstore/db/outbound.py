@@ -76,7 +76,7 @@ def local_state(connection: sqlite3.Connection, datadir: str) -> LocalState:
 
 
 def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
-    info: Any = account.read_info(connection) if is_account else container.read_info(connection)
+    info: Any = account.read_info(connection) if is_account else container.read_totals(connection)
     return LocalState(
         account=info.account,
         container=None if is_account else info.container,

@@ -63,6 +63,8 @@ def reclaim(database: Database, now: Timestamp, reclaim_age_s: float, *, page_ro
     """
     facts: dict[str, Any] = {"datadir": database.location.datadir, "cutoffs": Cutoffs.of(now, reclaim_age_s)}
     row_count, page = 0, _Page("", "", False)
+    if _keeps_tombstones(database):
+        page = _Page("", None, False)
     while page.last is not None:
         page = database.read(partial(_page, **facts, after=page.last, rows=page_rows), fresh=False)
         if page.has_old:
@@ -70,6 +72,14 @@ def reclaim(database: Database, now: Timestamp, reclaim_age_s: float, *, page_ro
     if database.read(partial(_has_more, **facts), fresh=False):
         database.write(partial(_reclaim_more, **facts))
     return row_count
+
+
+def _keeps_tombstones(database: Database) -> bool:
+    """Until sharding has finished, a tombstone may be all that hides an older row in a retiring database."""
+    location = database.location
+    if location.datadir != CONTAINERS:
+        return False
+    return len(location.files()) > 1 or database.read(shards.awaits_rows, fresh=False)
 
 
 def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:

@@ -4,6 +4,7 @@ timestamp wins, and of two states of one time the higher.
 
 from __future__ import annotations
 
+import hashlib
 import sqlite3
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -12,7 +13,7 @@ from urllib.parse import unquote
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.schema_container import SHARD_COLUMNS
-from objstore.wire.shard_range import UPDATING, ShardRange, State
+from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, State
 
 STATS = frozenset({State.ACTIVE, State.SHARDING, State.SHRINKING})
 
@@ -61,14 +62,20 @@ def filled(ranges: Sequence[ShardRange], own: ShardRange | None, after: str, bef
 
 def is_root(info: Any) -> bool:
     """Whether a container (its ContainerInfo) is no shard of another one."""
+    return bool(root_of(info) == info.path)
+
+
+def root_of(info: Any) -> str:
+    """account/container of the root of a container (its ContainerInfo); its own path if it is no shard."""
+    path: str = info.path
     if "-Shard-" not in (info.metadata or ""):
-        return True
+        return path
     metadata = meta.parse(info.metadata)
     for name in _ROOT_NAMES:
         value = metadata.get(name, ["", ""])[0]
         if value:
-            return bool((unquote(value) if "Quoted" in name else value) == info.path)
-    return True
+            return unquote(value) if "Quoted" in name else value
+    return path
 
 
 # Tables
@@ -90,6 +97,40 @@ def own_range(connection: sqlite3.Connection) -> ShardRange | None:
     """The container's own range, None when it was never stored."""
     row = connection.execute(f"{_SELECT} WHERE name = {_OWN_NAME}").fetchone()
     return None if row is None else ShardRange._make(row)
+
+
+def layout(connection: sqlite3.Connection) -> str:
+    """A hash of the bounds and states of the shards; "" if all rows belong in this database.
+
+    Replicas do not exchange rows once sharding has begun, so a consistent read compares this instead of their rows."""
+    if connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is None:
+        return ""
+    ranges, own = read_ranges(connection), own_range(connection)
+    is_moving_out = own is not None and own.state in MOVING_OUT
+    if not any(is_moving_out or item.state in IN_USE for item in ranges):
+        return ""
+    facts = repr([(item.name, item.lower, item.upper, item.state) for item in ranges])
+    return hashlib.md5(facts.encode(), usedforsecurity=False).hexdigest()
+
+
+def is_finished(connection: sqlite3.Connection) -> bool:
+    """Whether some replica has moved all of its rows to the shards, so that their counts are the container's."""
+    own = own_range(connection)
+    # The own range is active again while the last shard is shrunk into its root.
+    if own is None or own.epoch is None or own.state not in (State.SHARDED, State.ACTIVE):
+        return False
+    return bool(read_ranges(connection))
+
+
+def hold_objects(connection: sqlite3.Connection) -> bool:
+    """Whether any shard held an object when it last reported."""
+    return any(item.object_count > 0 and item.state in IN_USE for item in read_ranges(connection))
+
+
+def awaits_rows(connection: sqlite3.Connection) -> bool:
+    """Whether this is a shard that may still receive older rows from the container that is being sharded."""
+    own = own_range(connection)
+    return own is not None and own.state in (State.CREATED, State.CLEAVED)
 
 
 def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | None:
@@ -128,6 +169,19 @@ def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange])
             continue
         connection.execute("DELETE FROM shard_range WHERE name = ?", (item.name,))
         connection.execute(_INSERT, merged)
+
+
+def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
+    """Merge only the counts of these ranges. A range that is not stored is ignored: a report must not revive it."""
+    stored = {item.name: item for item in read_ranges(connection)}
+    counted = [
+        stored[item.name]._replace(
+            object_count=item.object_count, bytes_used=item.bytes_used, meta_timestamp=item.meta_timestamp
+        )
+        for item in incoming
+        if item.name in stored
+    ]
+    merge_ranges(connection, counted)
 
 
 def has_reclaimable(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:

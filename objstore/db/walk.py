@@ -69,6 +69,20 @@ def walk(
         return _walk_tree(query, bounds, prefix, delimiter, selection)
 
 
+def rows_and_tombstones(
+    connection: sqlite3.Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
+) -> list[Row]:
+    """Up to selection.limit live rows, followed by up to as many tombstones. Delimiter and path are ignored."""
+    bounds = _bounds(selection, selection.prefix)
+    if bounds is None:
+        return []
+    queries = [
+        _Query(connection, f"{select} WHERE deleted = {flag}{where}", values, selection.reverse) for flag in "01"
+    ]
+    with one_moment(connection):
+        return [row for query in queries for row in query.rows(bounds, selection.limit)]
+
+
 @dataclass(frozen=True, slots=True)
 class _Query:
     connection: sqlite3.Connection

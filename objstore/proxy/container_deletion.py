@@ -11,6 +11,8 @@ done with it within CLOSED_S. Who has waited for longer opens it: the other one 
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp
 from objstore.http.request import Request
@@ -20,6 +22,7 @@ from objstore.proxy.answers import failure, write_answer
 from objstore.proxy.container_write import ContainerWrites
 from objstore.proxy.database_dates import Date
 from objstore.proxy.info import Infos
+from objstore.proxy.shards.deletion import deletion_refusal
 from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import ATTEMPTS
 from objstore.proxy.write import Write
@@ -129,6 +132,17 @@ class ContainerDeletions:
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _look(self, request: Request, account: str, container: str) -> ContainerInfo:
+        """With its rows, and those of its shards."""
+        info = self._look_at_root(request, account, container)
+        if not info.is_sharded:
+            return info
+        status = deletion_refusal(self._infos.services, request, f"{account}/{container}", info)
+        if status is None:
+            return self._look_at_root(request, account, container)
+        # The counts of a root lag behind its shards.
+        return replace(info, object_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
+
+    def _look_at_root(self, request: Request, account: str, container: str) -> ContainerInfo:
         """With its rows. One that is deleted already, and there for what is being taken back, is waited for."""
         info = self._infos.container_with_rows(request.environ, account, container)
         if not (info.exists and info.was_deleted):

@@ -25,10 +25,12 @@ from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info import Infos
 from objstore.proxy.listings import listing
 from objstore.proxy.services import Services
+from objstore.proxy.shards.deletion import deletion_refusal
+from objstore.proxy.shards.listing import with_sharded_rows
 from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import timestamp_of
 from objstore.wire import account_info, container_change
-from objstore.wire.container_info import is_sharded, was_deleted
+from objstore.wire.container_info import RECORD_TYPE, is_sharded, was_deleted
 from objstore.wire.request import POLICY_INDEX
 
 _ACLS = (("x-container-read", False), ("x-container-write", True))
@@ -69,6 +71,9 @@ class Containers:
                 is_gone = info.status == HTTPStatus.NOT_FOUND
                 return self._shown(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
             response = listing(self._services, request, place, limit)
+        # An internal client that names a record type wants the records of this one database.
+        if request.method == "GET" and is_sharded(response.headers) and request.header(RECORD_TYPE) is None:
+            response = with_sharded_rows(self._services, request, f"{account}/{container}", response)
         return self._shown(request, response)
 
     def _shown(self, request: Request, response: Response) -> Response:
@@ -158,9 +163,11 @@ class Containers:
         if missing is not None:
             return missing
         headers = [(title(name), value) for name, value in kept_headers(request.environ, "container")]
-        if not self._services.settings.is_strong or request.header("x-timestamp") is not None:
-            return self._write(request, account, container, headers)
-        return self._deletions.delete(request, account, container, headers)
+        if self._services.settings.is_strong and request.header("x-timestamp") is None:
+            return self._deletions.delete(request, account, container, headers)
+        info = self._infos.container(request.environ, account, container, fresh=True)
+        status = deletion_refusal(self._services, request, f"{account}/{container}", info)
+        return self._write(request, account, container, headers) if status is None else failure(status)
 
     def _write(self, request: Request, account: str, container: str, headers: Headers) -> Response:
         """Where consistency is not strong, or the date is dictated."""

@@ -66,6 +66,10 @@ class Infos:
         self._fetching: dict[str, green.Future] = {}
 
     @property
+    def services(self) -> Services:
+        return self._services
+
+    @property
     def is_strong(self) -> bool:
         """Whether consistency of accounts and containers is."""
         return self._services.settings.is_strong

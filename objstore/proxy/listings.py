@@ -39,15 +39,24 @@ def listing(
         query = _query(request, limit)
     except _OverLimit:
         return page(HTTPStatus.PRECONDITION_FAILED, f"Maximum limit is {limit}")
+    headers = listing_headers(services, request, extra_headers or [])
+    return fetch(services, request, place, BackendRequest(request.method, place.path + query + extra_query, headers))
+
+
+def listing_headers(services: Services, request: Request, extra_headers: Headers) -> Headers:
+    """The headers of a GET or HEAD on behalf of `request`. extra_headers replace its flags of the same name."""
     environ = request.environ
-    headers = [
+    return [
         ("Host", environ.get("HTTP_HOST", "localhost")),
         ("X-Timestamp", services.clock.now().internal),
-        *backend_flags(environ),
-        *(extra_headers or ()),
+        *dict([*backend_flags(environ), *extra_headers]).items(),
         *trace_headers(environ),
     ]
-    backend = BackendRequest(request.method, place.path + query + extra_query, headers)
+
+
+def fetch(services: Services, request: Request, place: Place, backend: BackendRequest) -> Response:
+    """Send a GET or HEAD of a database on behalf of `request`, and return the response with its whole body."""
+    environ = request.environ
     answers_required = len(place.primaries) if is_true(request.header("x-newest")) else 1
     for _ in range(_READ_RETRIES):
         read = services.read_database(
@@ -65,15 +74,15 @@ def listing(
             continue
         read.winner.connection.release()
         assert read.winner.head is not None
-        return _page(request, read.winner.head, body)
+        return _page(backend.method, read.winner.head, body)
     return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
 
-def _page(request: Request, head: ResponseHead, body: bytes) -> Response:
+def _page(method: str, head: ResponseHead, body: bytes) -> Response:
     """A server's answer as the client is told it. A HEAD keeps the content-length that it came with."""
     headers = answered(head.headers)
     headers["accept-ranges"] = "bytes"
-    if request.method == "GET":
+    if method == "GET":
         headers["content-length"] = str(len(body))
     if is_success(head.status):
         headers["content-type"] = JSON

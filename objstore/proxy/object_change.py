@@ -21,6 +21,7 @@ from objstore.proxy.listed import is_brought, is_in_doubt
 from objstore.proxy.promises import Outcome, Promises
 from objstore.proxy.quorum import is_done, quorum_size
 from objstore.proxy.services import Place, Services
+from objstore.proxy.shards.routing import ShardRouter, shard_of
 from objstore.proxy.targets import Headers, RequestPlan, Servers, deal, deal_backwards, serving, target_headers
 from objstore.proxy.timestamps import ATTEMPTS, dated, done_by, is_done_by_quorum, later
 from objstore.proxy.withdrawal import is_withdrawn
@@ -30,7 +31,7 @@ from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.promise import Order
 from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.times import Times
-from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE
+from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard
 
 NO_BODY = ("Content-Length", "0")
 _CLEANS = title(CLEANS_QUEUE)
@@ -66,6 +67,7 @@ class Changes:
 
     def __init__(self, services: Services) -> None:
         self._services = services
+        self._shards = ShardRouter(services)
 
     def carry_out(
         self, change: Change, comparison: Comparison | None, write: Callable[[Turn], Write]
@@ -132,11 +134,12 @@ class Changes:
         services = self._services
         if not services.settings.is_strong:
             return True
-        account, container, _ = change.names
-        rows = services.container_place(account, container)
+        # The ranges may have changed during the write, so the shard is taken from the requests that were sent.
+        shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
+        rows, routing = self._row_place(change, shard)
         if not is_in_doubt(services, write.replicas.requests, write.replies, rows):
             return True
-        headers = [*self.headers(change, Turn(stamp)), (_CLEANS, "f")]
+        headers = [*self.headers(change, Turn(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
         return is_brought(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 
@@ -159,10 +162,11 @@ class Changes:
         """One request per replica, each with its share of update targets. method: where it is not the client's."""
         place, replicated = change.place, change.is_replicated
         account, container, obj = change.names
-        common = [*common, (title(SHARDING_STATE), change.container.sharding_state)]
+        shard = self._shards.shard_for(change.request, *change.names) if change.container.is_sharded else None
+        rows, routing = self._row_place(change, shard)
+        common = [*common, *routing]
         if place.ring.next_part_power is not None:
             common.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
-        rows = self._services.container_place(account, container)
         queue = None
         if change.expires is not None:
             queue = self._services.expiry_queue.container(change.expires, account, container, obj)
@@ -182,6 +186,13 @@ class Changes:
             return [BackendRequest(method, place.path, headers, body) for headers in found]
 
         return requests
+
+    def _row_place(self, change: Change, shard: str | None) -> tuple[Place, Headers]:
+        """The database that gets the row, and the headers that say so. shard: account/container; None is the root."""
+        state = (title(SHARDING_STATE), change.container.sharding_state)
+        if shard is None:
+            return self._services.container_place(*change.names[:2]), [state]
+        return self._services.container_place(*shard.split("/")), [state, of_shard(shard)]
 
     def _add_queue(self, found: list[Headers], queue: str, servers: Servers, replicated: bool) -> None:
         place = self._services.container_place(self._services.expiry_queue.account, queue)

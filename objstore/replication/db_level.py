@@ -9,13 +9,13 @@ from __future__ import annotations
 import logging
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from objstore.core.errors import BadRequest, DomainError, NotFound
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import ZERO
 from objstore.db import metadata as meta
-from objstore.db import on_disk, outbound
+from objstore.db import on_disk, outbound, shards
 from objstore.db.database import Database
 from objstore.dbserver.node import DatabaseNode, digest_of
 from objstore.http.client import ConnectionPool
@@ -67,7 +67,8 @@ class DatabaseLevels:
             return Response(HTTPStatus.NOT_FOUND, {DIGEST: str(NO_DATABASE), LATEST: ZERO.internal})
         metadata = meta.parse(state.metadata)
         latest = max(state.put_timestamp, state.delete_timestamp, *(stamp for _, stamp in metadata.values()))
-        headers = {DIGEST: digest_of(state), LATEST: latest}
+        layout = database.read(shards.layout, fresh=False) if state.shard_max_row >= 0 else ""
+        headers = {DIGEST: digest_of(replace(state, hash=layout) if layout else state), LATEST: latest}
         if is_closed(dict(meta.live(metadata))):
             headers |= dict([CLOSED])
         return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
@@ -80,7 +81,9 @@ class DatabaseLevels:
             raise BadRequest(f"{TO}: expected ids of devices")
         state = self._state(database)
         level = [
-            str(node.id) for node in self._nodes(targets) if self._is_brought(database, state, node, path.partition)
+            str(node.id)
+            for node in self._nodes(targets)
+            if self._is_brought(database, state, node, path.partition, is_for_read=True)
         ]
         return Response(HTTPStatus.OK, {TO: ",".join(level)})
 
@@ -126,11 +129,16 @@ class DatabaseLevels:
         devices = self.node.ring.current.devices
         return (Node(device) for each in device_ids if each < len(devices) and (device := devices[each]) is not None)
 
-    def _is_brought(self, database: Database, state: outbound.LocalState, node: Node, partition: str) -> bool:
+    def _is_brought(
+        self, database: Database, state: outbound.LocalState, node: Node, partition: str, *, is_for_read: bool = False
+    ) -> bool:
+        """is_for_read: the shard ranges suffice, because a listing reads the remaining rows from a majority."""
         place = Place(node, int(partition), database.location.hash)
         for _ in range(_ROUNDS_AT_MOST):
             # What we noted to have pushed there may have been lost since: the peer says what it has.
             report = self.sender.send(database, state, place, is_handoff=True)
+            if is_for_read and report.has_ranges_only:
+                return True
             if report.fate is not Fate.BEHIND:
                 break
         if report.fate is not Fate.CONFIRMED:

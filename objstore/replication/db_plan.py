@@ -11,14 +11,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from objstore.wire.shard_range import ShardRange, State
+from objstore.wire.shard_range import MOVING_OUT, ShardRange
 
 PER_DIFF = 1000
 """Rows of one merge_items, unless the settings say otherwise."""
 MAX_DIFFS = 100
 """merge_items to one peer in one pass; the rest waits for the next."""
-
-_ROWS_STAY = frozenset({State.SHRINKING, State.SHRUNK, State.SHARDING, State.SHARDED})
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +72,7 @@ def plan(
 def may_send_rows(own: ShardRange | None, has_other_ranges: bool) -> bool:
     """Whether a container's rows are for its replicas. Those of one that is being sharded (or shrunk) go to its shards
     instead: sent to replicas they would come back to life there."""
-    return own is None or not has_other_ranges or State(own.state) not in _ROWS_STAY
+    return own is None or not has_other_ranges or own.state not in MOVING_OUT
 
 
 class Fate(Enum):

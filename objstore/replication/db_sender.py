@@ -52,13 +52,15 @@ class Limits:
 @dataclass(slots=True)
 class Report:
     """What came of one peer. rows, files: sent. reason: why it failed, "" when it did not. stamp: of its copy of the
-    partition, where it had the same rows as we; else UNSETTLED."""
+    partition, where it had the same rows as we; else UNSETTLED. has_ranges_only: the peer is BEHIND only by rows
+    that go to shards and are not sent to replicas."""
 
     fate: Fate
     rows: int = 0
     files: int = 0
     reason: str = ""
     stamp: bytes = UNSETTLED
+    has_ranges_only: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +172,9 @@ class _Talk:
                 # What it has goes to its shards; a replica is whole when it knows their ranges.
                 has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
                 is_settled = not has_rows and len(self.database.location.files()) == 1
-                return self._report(Fate.CONFIRMED if is_settled else Fate.BEHIND)
+                report = self._report(Fate.CONFIRMED if is_settled else Fate.BEHIND)
+                report.has_ranges_only = not is_settled
+                return report
         return self._send(answer, with_file)
 
     def _take_over(self, answer: Replica) -> None:

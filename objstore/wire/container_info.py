@@ -12,6 +12,7 @@ other answer has also
     X-Container-Object-Count, X-Container-Bytes-Used, X-Timestamp, X-Put-Timestamp
     X-Container-Read, -Write, -Sync-Key, -Sync-To, X-Versions-Location, X-Container-Meta-…, X-Container-Sysmeta-…
     X-Backend-Sharding-State                 anything but unsharded: rows may lie in databases of shards
+    X-Backend-Objstore-Has-Shards: yes       this replica's state is unsharded, but sharding has begun elsewhere
     X-Backend-Record-Type                    of a listing: object, or shard, for ranges
     X-Backend-Record-Storage-Policy-Index    of a listing: the policy of the objects in it
 """
@@ -22,7 +23,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from objstore.core.headers import title
-from objstore.core.info import ContainerInfo
+from objstore.core.info import SHARDED_STATES, ContainerInfo
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.wire.account_update import AccountUpdate
 from objstore.wire.container_update import UNSHARDED
@@ -31,6 +32,7 @@ from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.times import timestamp_in
 
 SHARDING_STATE = "x-backend-sharding-state"
+HAS_SHARDS = "x-backend-objstore-has-shards"
 _PUT = "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
 RECORD_TYPE = "x-backend-record-type"
@@ -74,7 +76,7 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         sync_key=headers.get("x-container-sync-key"),
         sync_to=headers.get("x-container-sync-to"),
         versions=headers.get("x-versions-location"),
-        sharding_state=headers.get(SHARDING_STATE, "unsharded"),
+        sharding_state=sharding_state(headers),
         was_deleted=was_deleted(headers),
         meta=under(headers, "x-container-meta-"),
         sysmeta=under(headers, "x-container-sysmeta-"),
@@ -122,13 +124,18 @@ def known_policy(headers: Mapping[str, str]) -> int | None:
     return int(index) if has_database and index.isascii() and index.isdigit() and len(index) < 10 else None
 
 
+def sharding_state(headers: Mapping[str, str]) -> str:
+    """The state of the container as a whole, which can be ahead of the state of the replica that responded."""
+    return "sharding" if HAS_SHARDS in headers else headers.get(SHARDING_STATE, "unsharded")
+
+
 def is_sharded(headers: Mapping[str, str]) -> bool:
     """Whether rows lie in databases of shards, or are on their way there."""
-    return headers.get(SHARDING_STATE) in ("sharding", "sharded")
+    return sharding_state(headers) in SHARDED_STATES
 
 
 def may_be_sharded(headers: Mapping[str, str]) -> bool:
-    return headers.get(SHARDING_STATE, "") not in UNSHARDED
+    return sharding_state(headers) not in UNSHARDED
 
 
 def lists_objects_of(headers: Mapping[str, str], policy_index: int) -> bool:

@@ -12,7 +12,13 @@
     > PUT /device/partition/account/container            ranges as a shard or the sharder reports them
     > X-Backend-Record-Type: shard
     > a JSON list of ranges
+    > X-Backend-Objstore-Counts-Only: yes                update only the counts, and only of ranges that are stored
     < 201, 202; 404: there is no such container, and none is to be made
+
+    > GET /device/partition/account/container?marker=…   the rows that are still in a sharded container, in both files
+    > X-Backend-Record-Type: objstore-row                limit, marker, end_marker, prefix and reverse apply
+    < 200, X-Backend-Record-Type: objstore-row           any other server responds with an ordinary listing
+    < a JSON list of rows as in an UPDATE (container_update.py), tombstones included
 
 `states` takes names of states, separated by commas, and `listing`, `updating` and `auditing` for those that are read,
 written and checked. marker, end_marker and reverse are as for objects; includes: only the range of that name.
@@ -29,12 +35,17 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from objstore.core.errors import BadRequest
-from objstore.core.headers import is_true
+from objstore.core.headers import is_true, title
+from objstore.core.names import SHARDS_PREFIX
 from objstore.core.timestamp import Timestamp
 from objstore.wire.container_info import RECORD_TYPE
 from objstore.wire.header_values import Header
 
 _FORMAT, _OVERRIDE_FILTER = "x-backend-record-shard-format", "x-backend-override-shard-name-filter"
+_COUNTS_ONLY = "x-backend-objstore-counts-only"
+ROWS = "objstore-row"
+WANTS_ROWS, OF_RANGES = (title(RECORD_TYPE), ROWS), (title(RECORD_TYPE), "shard")
+BOUNDS_ONLY, COUNTS_ONLY = (title(_FORMAT), "namespace"), (title(_COUNTS_ONLY), "yes")
 _INTEGERS = ("object_count", "bytes_used", "deleted", "state", "reported", "tombstones")
 
 
@@ -52,6 +63,10 @@ class State(IntEnum):
 UPDATING = frozenset({State.CREATED, State.CLEAVED, State.ACTIVE, State.SHARDING})
 LISTING = frozenset({State.CLEAVED, State.ACTIVE, State.SHRINKING, State.SHARDING})
 AUDITING = UPDATING | {State.SHARDED, State.SHRINKING, State.SHRUNK}
+IN_USE = UPDATING | LISTING
+"""States of a range whose shard may hold current rows."""
+MOVING_OUT = frozenset({State.SHRINKING, State.SHRUNK, State.SHARDING, State.SHARDED})
+"""States of a container's own range in which its rows belong in other containers."""
 
 
 class ShardRange(NamedTuple):
@@ -104,6 +119,31 @@ def shard_range_of(item: Any) -> ShardRange:
 
 def encode(ranges: Iterable[ShardRange]) -> bytes:
     return json.dumps([item._asdict() for item in ranges]).encode()
+
+
+def decode(body: bytes) -> list[ShardRange]:
+    """The ranges in the body of a response. Raises BadRequest."""
+    try:
+        return [shard_range_of(item) for item in json.loads(body)]
+    except (ValueError, TypeError) as error:
+        raise BadRequest(f"Invalid shard ranges: {error!r}") from None
+
+
+def may_hold_rows(name: str, root: str) -> bool:
+    """Whether the container `name` is `root` or could be one of its shards. Both are account/container.
+
+    A range that names a container of another account is never followed."""
+    account, _, container = name.partition("/")
+    is_shard = account == f"{SHARDS_PREFIX}{root.partition('/')[0]}" and container != "" and "/" not in container
+    return is_shard or name == root
+
+
+def is_counts_only(header: Header) -> bool:
+    return is_true(header(_COUNTS_ONLY))
+
+
+def wants_rows(header: Header) -> bool:
+    return header(RECORD_TYPE) == ROWS
 
 
 def is_report(header: Header) -> bool:

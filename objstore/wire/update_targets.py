@@ -33,11 +33,12 @@ from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
 from objstore.core.headers import title
-from objstore.core.names import text_of
+from objstore.core.names import quoted, text_of
 from objstore.wire.header_values import Header
 
 CONTAINER, QUEUE, ACCOUNT = "x-container", "x-delete-at", "x-account"
 SHARDING_STATE = "x-container-root-db-state"
+_SHARD = "x-backend-quoted-container-path"
 QUEUE_CONTAINER = "x-delete-at-container"
 FOOTERS = {CONTAINER: "x-objstore-container", QUEUE: "x-objstore-delete-at"}
 """How the headers of each kind are named in footers."""
@@ -114,9 +115,14 @@ def taken_of(targets: Sequence[Target], headers: Mapping[str, str]) -> list[Targ
     return [target for position, target in enumerate(targets) if str(position) in positions]
 
 
+def of_shard(path: str) -> tuple[str, str]:
+    """The header that sends the row to the shard account/container."""
+    return title(_SHARD), quoted(path)
+
+
 def shard_path(header: Header) -> str | None:
     """account/container of the shard that gets the row; None: the container itself does."""
-    quoted_path = header("x-backend-quoted-container-path")
+    quoted_path = header(_SHARD)
     if quoted_path is not None:
         path = unquote(quoted_path)
     else:

@@ -6,20 +6,28 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from objstore.container.handlers.shards import shard_ranges
+from objstore.container.handlers.shards import remaining_rows, shard_ranges
 from objstore.container.service import ContainerService
 from objstore.core import listing, metadata_headers
 from objstore.core.errors import Corrupt, NotFound
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
-from objstore.db.container import SHARDED, SHARDING, ContainerInfo, ContainerState
+from objstore.db.container import SHARDED, SHARDING, UNSHARDED, ContainerInfo, ContainerState
 from objstore.dbserver.node import digest_headers
 from objstore.http.listing import media_type_of, selection_of
 from objstore.http.request import Request
 from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.wire import shard_range
-from objstore.wire.container_info import NO_DATABASE, RECORD_POLICY, RECORD_TYPE, SHARDING_STATE, History, usage
+from objstore.wire.container_info import (
+    HAS_SHARDS,
+    NO_DATABASE,
+    RECORD_POLICY,
+    RECORD_TYPE,
+    SHARDING_STATE,
+    History,
+    usage,
+)
 
 
 def head(service: ContainerService, request: Request) -> Response:
@@ -30,7 +38,7 @@ def head(service: ContainerService, request: Request) -> Response:
         state = broker.state()
     except (NotFound, Corrupt):
         return plain(HTTPStatus.NOT_FOUND, headers=NO_DATABASE.headers() | digest_headers(request, None))
-    headers = backend_headers(state.info) | digest_headers(request, state.info)
+    headers = backend_headers(state.info) | _digest_headers(request, state)
     if state.info.is_deleted:
         return plain(HTTPStatus.NOT_FOUND, headers=headers)
     add_live_headers(headers, state)
@@ -49,14 +57,16 @@ def get(service: ContainerService, request: Request) -> Response:
         state = broker.state()
         info = state.info
         if info.is_deleted and not shard_range.overrides_deleted(request.header):
-            return missing(info, digest_headers(request, info))
-        headers = backend_headers(info) | digest_headers(request, info)
+            return missing(info, _digest_headers(request, state))
+        headers = backend_headers(info) | _digest_headers(request, state)
         if not info.is_deleted:
             add_live_headers(headers, state)
         if shard_range.is_wanted(request.header, state.sharding in (SHARDING, SHARDED)):
             return shard_ranges(request, broker, state, selection, headers)
         if policy_index is None:
             policy_index = info.storage_policy_index
+        if shard_range.wants_rows(request.header):
+            return remaining_rows(broker, selection, policy_index, headers)
         body = broker.listing(selection, policy_index)
     except (NotFound, Corrupt):
         return missing(None, digest_headers(request, None))
@@ -94,9 +104,15 @@ def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
     put = _internal(info.put_timestamp)
     headers["x-put-timestamp"] = put[:16]
     headers[SHARDING_STATE] = state.sharding
+    if state.layout and state.sharding == UNSHARDED:
+        headers[HAS_SHARDS] = "yes"
     headers["last-modified"] = http_date(Timestamp.parse(put).ceil_seconds)
     if info.metadata:
         headers.update(metadata_headers.sent(meta.live(meta.parse(info.metadata))))
+
+
+def _digest_headers(request: Request, state: ContainerState) -> dict[str, str]:
+    return digest_headers(request, state.info._replace(hash=state.layout) if state.layout else state.info)
 
 
 def _internal(text: str) -> str:

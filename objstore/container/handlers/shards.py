@@ -1,6 +1,8 @@
-"""GET and PUT of shard ranges: wire/shard_range.py."""
+"""GET and PUT of shard ranges, and GET of the rows that have not reached a shard: wire/shard_range.py."""
 
 from __future__ import annotations
+
+import json
 
 from objstore.container.handlers.rows import json_list
 from objstore.container.service import ContainerService
@@ -13,6 +15,7 @@ from objstore.http.request import Request
 from objstore.http.response import JSON, Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.wire import shard_range
+from objstore.wire.container_info import RECORD_POLICY, RECORD_TYPE
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.shard_range import ShardRange
 
@@ -26,6 +29,15 @@ def shard_ranges(
     headers |= answer.headers()
     headers["content-type"] = JSON
     return Response(HTTPStatus.OK, headers, answer.encode(found))
+
+
+def remaining_rows(
+    broker: ContainerBroker, selection: Selection, policy_index: int, headers: dict[str, str]
+) -> Response:
+    """200 with rows and tombstones, which the proxy merges with those of other databases."""
+    body = json.dumps([row._asdict() for row in broker.rows(selection, policy_index)]).encode()
+    headers |= {RECORD_TYPE: shard_range.ROWS, RECORD_POLICY: str(policy_index), "content-type": JSON}
+    return Response(HTTPStatus.OK, headers, body)
 
 
 def put_shard_ranges(service: ContainerService, request: Request, path: BackendPath) -> Response:
@@ -44,7 +56,11 @@ def put_shard_ranges(service: ContainerService, request: Request, path: BackendP
         is_created = broker.create(path.account, path.container, timestamp, service.node.clock.now(), index)
     if items:
         broker.post(None, items, service.check_metadata)
-    broker.merge_shard_ranges(ranges)
+    if shard_range.is_counts_only(request.header):
+        broker.merge_shard_counts(ranges)
+    else:
+        broker.merge_shard_ranges(ranges)
+    service.note_change(path, broker)
     headers = {POLICY_INDEX: str(broker.info(fresh=False).storage_policy_index)}
     return plain(HTTPStatus.CREATED if is_created else HTTPStatus.ACCEPTED, headers=headers)
 

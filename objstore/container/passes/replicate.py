@@ -2,6 +2,7 @@
 
 Before a container is sent its misplaced rows go to the reconciler's queue: into a database on this device, which is
 then replicated to where the queue belongs like any other. They are noted as queued only after they are durable there.
+Rows that have arrived in a sharded container are forwarded to its shards (shard_upkeep.py).
 """
 
 from __future__ import annotations
@@ -11,15 +12,18 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from objstore.config.settings import reads
+from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import InvalidTimestamp
 from objstore.core.hashing import HashSecrets
 from objstore.daemon.surroundings import Surroundings
-from objstore.db import misplaced
+from objstore.db import misplaced, shards
 from objstore.db.container import KIND, ContainerBroker, read_info
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
 from objstore.db.outbound import LocalState
+from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.db_factory import make_replicator
 from objstore.replication.db_replicator import DatabaseReplicator
 from objstore.replication.db_settings import ContainerReplicatorSettings
@@ -37,10 +41,19 @@ class Containers:
     secrets: HashSecrets
     ring: Callable[[], Ring]
     clock: Clock
+    upkeep: ShardUpkeep | None = None
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
+        queues = self._queue_misplaced(database)
+        if self.upkeep is not None and state.shard_max_row >= 0:
+            self.upkeep.forward_rows(ContainerBroker(database))
+        return queues
+
+    def _queue_misplaced(self, database: Database) -> Sequence[Location]:
         if not database.read(misplaced.has_other_policies, fresh=False):
             return ()
+        if not shards.is_root(database.read(read_info, fresh=False)):
+            return ()  # The objects of a shard are stored under the root's name, where the reconciler would not look.
         queues: dict[Location, None] = {}
         for _ in range(BATCHES_MAX):
             found = database.read(misplaced.misplaced)
@@ -53,8 +66,10 @@ class Containers:
         return tuple(queues)
 
     def may_go(self, connection: sqlite3.Connection) -> bool:
-        """The account must have heard of the deletion."""
+        """The account must have heard of the deletion. A root stays while it has shards, or they would be lost."""
         info = read_info(connection)
+        if shards.is_root(info) and shards.read_ranges(connection):
+            return False
         reported = (info.reported_put_timestamp, info.reported_delete_timestamp)
         counts = (info.reported_object_count, info.reported_bytes_used)
         return reported == (info.put_timestamp, info.delete_timestamp) and counts == (
@@ -92,4 +107,8 @@ class Containers:
 @reads(ContainerReplicatorSettings)
 def factory(surroundings: Surroundings[ContainerReplicatorSettings]) -> DatabaseReplicator:
     secrets, clock = surroundings.cluster.secrets, surroundings.clock
-    return make_replicator(surroundings, KIND, lambda ring: Containers(secrets, ring, clock))
+    timeouts = Timeouts(surroundings.settings.conn_timeout, surroundings.settings.node_timeout)
+    calls = NodeClient("container-replicator", timeouts, unresponsive=UnresponsiveServers())
+    return make_replicator(
+        surroundings, KIND, lambda ring: Containers(secrets, ring, clock, ShardUpkeep(calls, ring, secrets, clock))
+    )

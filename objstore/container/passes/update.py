@@ -33,6 +33,7 @@ from objstore.container.reported import (
     is_in_doubt,
     needs_report,
 )
+from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import DeviceUnavailable, DomainError, NotFound
 from objstore.core.hashing import HashSecrets
 from objstore.daemon import recon
@@ -87,7 +88,8 @@ UpdateJob = ReportContainer | CannotRead
 class ContainerUpdater:
     """ring: gives the account ring of this moment. suppression_s: how long an account that does not acknowledge is left
     alone. is_handoff(device, partition): whether its containers belong on other devices. rank(device, partition): its
-    place among the partition's primaries. is_strong: whether consistency is."""
+    place among the partition's primaries. is_strong: whether consistency is. shards: reports the counts of a shard to
+    its root as well."""
 
     devices: Devices
     databases: Databases
@@ -101,6 +103,7 @@ class ContainerUpdater:
     rank: Callable[[str, int], int] = lambda device, partition: 0
     name: str = "container-updater"
     is_strong: bool = False
+    shards: ShardUpkeep | None = None
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
     _again_left: int = field(default=0, init=False)
 
@@ -184,11 +187,12 @@ class ContainerUpdater:
         if self._suppressed_until.get(info.account, 0.0) > self.clock.monotonic():
             return {"suppressed": 1}
         successes, replicas = self._report(info)
+        is_root_updated = self.shards is None or self.shards.report_counts(broker, info)
         if not needs_report(info):
             # Whoever was away, or has no such account any more, was sent it once.
             self._remember(job.device, job.location, job.before, now_s)
             return {"asked": 1, "again": 1}
-        if not is_acknowledged_by_all(successes, replicas):
+        if not (is_root_updated and is_acknowledged_by_all(successes, replicas)):
             if not is_in_doubt(info):
                 broker.reported(*IN_DOUBT)
             if not is_acknowledged_by_majority(successes, replicas):
@@ -240,6 +244,7 @@ def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUp
         is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
         rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),
         is_strong=cluster.is_strong,
+        shards=ShardUpkeep(calls, lambda: containers.current, cluster.secrets, surroundings.clock),
     )
 
 

@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from objstore.core.errors import BadRequest
-from objstore.core.names import SHARDS_PREFIX
 from objstore.object.delivery import MAX_ROWS
 from objstore.storage.pending import DeferredUpdate
 from objstore.storage.pending_walk import Waiting
 from objstore.wire.container_update import UNSHARDED, ContainerUpdate, Redirect, decode
 from objstore.wire.request import POLICY_INDEX
+from objstore.wire.shard_range import may_hold_rows
 
 
 def container_of(update: DeferredUpdate) -> str:
@@ -55,12 +55,6 @@ class Verdict:
 _DONE = Verdict(None)
 
 
-def _may_hold(container_path: str, update: DeferredUpdate) -> bool:
-    """Whether a container can be a shard of the row's, or that itself: a server may not send rows wherever it likes."""
-    account, _, container = container_path.partition("/")
-    return account == f"{SHARDS_PREFIX}{update.account}" or (account, container) == (update.account, update.container)
-
-
 def verdict(
     update: DeferredUpdate, nodes: Collection[int], accepted: Collection[int], redirects: Mapping[int, Redirect]
 ) -> Verdict:
@@ -69,7 +63,8 @@ def verdict(
     Only a row that all of them have is done; no number of refusals is. A redirect that leads where the row has been
     already is a loop: it starts again from the root. One that leads into somebody else's account is none.
     """
-    redirects = {node: redirect for node, redirect in redirects.items() if _may_hold(redirect.container_path, update)}
+    root = f"{update.account}/{update.container}"
+    redirects = {node: redirect for node, redirect in redirects.items() if may_hold_rows(redirect.container_path, root)}
     if not redirects and len(accepted) == len(nodes) > 0:
         return _DONE
     here = container_of(update)

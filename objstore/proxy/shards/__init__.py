@@ -1,0 +1,8 @@
+"""Containers that Swift has sharded. See doc/formats/databases.md.
+
+listing     a page of the container, assembled from its shards and from the rows that have not reached them
+page        the items of that page and the position of the next one (pure)
+reads       the requests to roots and shards that a listing needs
+routing     the shard that gets the row of an object
+deletion    whether the container is empty
+"""

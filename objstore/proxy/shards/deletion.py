@@ -1,0 +1,43 @@
+"""Decides whether a sharded container is empty.
+
+The counts in a root are those that its shards last reported, so they can be too low or too high. The proxy lists the
+container instead. If it is empty, the proxy corrects the counts, because the root's servers go by them.
+"""
+
+from __future__ import annotations
+
+from objstore.core.info import ContainerInfo
+from objstore.core.listing import Selection
+from objstore.http.request import Request
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.listings import listing_headers
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.shards.listing import ShardedListing
+from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
+from objstore.proxy.targets import same_for_all
+from objstore.wire import shard_range
+
+
+def deletion_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
+    """409 if the shards of account/container `root` hold objects, 503 if that is unknown, and None otherwise."""
+    if not info.is_sharded:
+        return None
+    reads = ShardReads(services, request, root, info.policy_index)
+    # The timestamp is taken first, so that a shard's report of an object that the listing misses is newer.
+    now = services.clock.now().normal
+    try:
+        if ShardedListing(reads, Selection(limit=1, allow_reserved=True)).run():
+            return HTTPStatus.CONFLICT
+        ranges = reads.ranges(root)
+    except ShardUnavailable as error:
+        services.logger.warning("container=%r %s: the sharded container is not deleted", root, error)
+        return HTTPStatus.SERVICE_UNAVAILABLE
+    if not any(item.object_count for item in ranges):
+        return None
+    body = shard_range.encode(item._replace(object_count=0, bytes_used=0, meta_timestamp=now) for item in ranges)
+    headers = listing_headers(services, request, [shard_range.OF_RANGES, shard_range.COUNTS_ONLY])
+    place = services.container_place(*root.split("/"))
+    report = BackendRequest("PUT", place.path, [*headers, ("Content-Length", str(len(body)))], body)
+    write = services.write(place, same_for_all(report), use_replication=uses_replication(request.environ))
+    return None if is_success(write.status) else HTTPStatus.SERVICE_UNAVAILABLE

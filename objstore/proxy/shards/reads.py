@@ -1,0 +1,180 @@
+"""The requests that the proxy sends to a sharded container and its shards. Formats: wire/shard_range.py."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+from urllib.parse import quote, urlencode
+
+from objstore.core.errors import BadRequest
+from objstore.core.listing import Selection
+from objstore.db.merge import ObjectRow
+from objstore.db.wire_rows import object_row_of
+from objstore.http.request import Request
+from objstore.http.response import Response
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import BackendRequest, Exchange
+from objstore.proxy.listings import LISTING_BYTES_AT_MOST, fetch, listing_headers
+from objstore.proxy.primary_calls import PrimaryCalls
+from objstore.proxy.quorum import majority
+from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.shards.page import Item
+from objstore.proxy.targets import Headers
+from objstore.proxy.voters import Voters
+from objstore.wire import shard_range
+from objstore.wire.container_info import RECORD_TYPE, is_sharded, lists_objects_of
+from objstore.wire.request import RESERVED_TOO, of_policy
+from objstore.wire.shard_range import IN_USE, ShardRange
+from objstore.wire.times import WANTS_DIGEST
+
+_IN_USE = ",".join(state.name.lower() for state in sorted(IN_USE))
+
+
+class ShardUnavailable(Exception):
+    """A root or a shard could not be read. A listing without it would be incomplete, so the client gets 503."""
+
+    def __init__(self, path: str, problem: object) -> None:
+        super().__init__(f"database={path!r} problem={str(problem)!r}")
+
+
+class Items(NamedTuple):
+    """is_sharded: the container has shards, so these are not all of its items."""
+
+    items: list[Item]
+    is_sharded: bool
+
+
+class Rows(NamedTuple):
+    """pages: the first rows and tombstones of each replica that responded. is_sharded: as in Items."""
+
+    pages: list[list[ObjectRow]]
+    is_sharded: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ShardReads:
+    """Reads on behalf of one client request. All methods raise ShardUnavailable.
+
+    root, and every `path`: account/container.
+    policy_index: the storage policy of the root.
+    """
+
+    services: Services
+    request: Request
+    root: str
+    policy_index: int
+
+    def ranges(self, path: str, selection: Selection | None = None) -> list[ShardRange]:
+        """The ranges of a container that may hold current rows; only those between the markers of a selection."""
+        query = {"states": _IN_USE}
+        if selection is not None:
+            query |= _query(selection)
+        response = self._get(path, query, [shard_range.OF_RANGES])
+        try:
+            ranges = shard_range.decode(_body(response))
+        except BadRequest as error:
+            raise ShardUnavailable(path, error.reason) from None
+        for item in ranges:
+            if not shard_range.may_hold_rows(item.name, self.root):
+                raise ShardUnavailable(path, f"{item.name} cannot be one of its shards")
+        return ranges
+
+    def items(self, path: str, selection: Selection) -> Items:
+        """An ordinary listing of one database."""
+        response = self._get(path, _query(selection), self._headers(selection))
+        if not lists_objects_of(response.headers, self.policy_index):
+            raise ShardUnavailable(path, f"the listing is not of storage policy {self.policy_index}")
+        try:
+            items = json.loads(_body(response) or b"[]")
+            if not all(isinstance(item["subdir" if "subdir" in item else "name"], str) for item in items):
+                raise ValueError("a name is not text")
+        except (ValueError, TypeError, KeyError) as error:
+            raise ShardUnavailable(path, repr(error)) from None
+        return Items(items, is_sharded(response.headers))
+
+    def rows(self, path: str, selection: Selection) -> Rows | None:
+        """Rows and tombstones, from a majority of the replicas if consistency is strong and from one otherwise.
+
+        Replicas do not exchange rows while sharding, so no single replica is known to have them all. Returns None if
+        too few of the servers support this request."""
+        place = self._place(path)
+        headers = [*self._headers(selection), shard_range.WANTS_ROWS, (WANTS_DIGEST, "yes")]
+        backend = self._backend(place, _query(selection), headers)
+        calls = self.services.primary_calls(place, backend, uses_replication(self.request.environ))
+        try:
+            return self._collect(path, place, calls)
+        finally:
+            calls.close()
+
+    def _collect(self, path: str, place: Place, calls: PrimaryCalls) -> Rows | None:
+        pages: list[list[ObjectRow]] = []
+        voters, response_count = Voters(), 0
+        has_shards = is_unsupported = False
+        calls.ask_all(calls.request)
+        while calls.active:
+            for exchange in filter(calls.is_answered, calls.wait()):
+                assert exchange.head is not None
+                status, headers = exchange.head.status, exchange.head.headers
+                if headers.get(RECORD_TYPE) == shard_range.ROWS:
+                    if (page := self._rows_in(exchange, place)) is None:
+                        continue
+                    pages.append(page)
+                    has_shards = has_shards or is_sharded(headers)
+                else:
+                    calls.let_go(exchange)
+                    is_unsupported = is_unsupported or is_success(status)
+                    if status != HTTPStatus.NOT_FOUND:
+                        continue
+                response_count += 1
+                voters.record(exchange.node, headers)
+            has_quorum = len(voters.indexes) >= majority(len(calls.nodes)) or response_count == len(calls.nodes)
+            if pages and (has_quorum or not place.settings.is_strong):
+                return Rows(pages, has_shards)
+        if is_unsupported:
+            return None
+        raise ShardUnavailable(path, f"{len(pages)} of {len(calls.nodes)} replicas returned their rows")
+
+    def _rows_in(self, exchange: Exchange, place: Place) -> list[ObjectRow] | None:
+        """None if the body is cut off or malformed."""
+        body = exchange.read_body(place.settings.node_timeout, LISTING_BYTES_AT_MOST)
+        try:
+            return None if body is None else [object_row_of(item, self.policy_index) for item in json.loads(body)]
+        except (BadRequest, ValueError, TypeError):
+            return None
+
+    def _get(self, path: str, query: Mapping[str, str], headers: Headers) -> Response:
+        place = self._place(path)
+        response = fetch(self.services, self.request, place, self._backend(place, query, headers))
+        if not is_success(response.status):
+            raise ShardUnavailable(path, f"status {response.status}")
+        return response
+
+    def _backend(self, place: Place, query: Mapping[str, str], headers: Headers) -> BackendRequest:
+        target = f"{place.path}?{urlencode({**query, 'format': 'json'}, quote_via=quote)}"
+        return BackendRequest("GET", target, listing_headers(self.services, self.request, headers))
+
+    def _place(self, path: str) -> Place:
+        return self.services.container_place(*path.split("/"))
+
+    def _headers(self, selection: Selection) -> Headers:
+        return [of_policy(self.policy_index), *([RESERVED_TOO] if selection.allow_reserved else [])]
+
+
+def _query(selection: Selection) -> dict[str, str]:
+    texts = {
+        "limit": str(selection.limit),
+        "marker": selection.marker,
+        "end_marker": selection.end_marker,
+        "prefix": selection.prefix,
+        "delimiter": selection.delimiter,
+        "reverse": "true" if selection.reverse else "",
+    }
+    query = {name: text for name, text in texts.items() if text}
+    return query if selection.path is None else query | {"path": selection.path}
+
+
+def _body(response: Response) -> bytes:
+    assert isinstance(response.body, bytes), "fetch() reads the whole body"
+    return response.body

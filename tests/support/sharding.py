@@ -1,0 +1,110 @@
+"""Puts the container databases of StorageNodes into the states that Swift's sharder produces, one step at a time.
+
+tests/clients/test_swift_sharder.py goes through the same states with the real sharder.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import sqlite3
+from contextlib import closing
+
+from objstore.core.listing import Selection
+from objstore.db import metadata as meta
+from objstore.db.connection import chexor
+from objstore.db.outbound import snapshot
+from objstore.wire.shard_range import ShardRange, State
+from tests.support.database_replicas import Replicas
+
+ALL = (0, 1, 2)
+
+
+class Sharding:
+    """The sharding of `path` (account/container) at `bounds`. root: the Sharding that made `path`, if it is a shard.
+
+    `replicas` arguments are positions among the primaries of `path`."""
+
+    def __init__(self, databases: Replicas, path: str, bounds: list[str], root: Sharding | None = None) -> None:
+        self.databases, self.path, self.root = databases, path, root or self
+        self.epoch = self._now()
+        own = self.brokers(path)[0].shard_ranges()[1]
+        self.own = own or self._range(path, "", "")
+        edges = itertools.pairwise([self.own.lower, *bounds, self.own.upper])
+        account, container = self.root.path.split("/")
+        self.shards = [
+            self._range(f".shards_{account}/{container}-{self.epoch}-{number}", *span)
+            for number, span in enumerate(edges)
+        ]
+
+    def brokers(self, path, replicas=ALL):
+        return [self.databases.broker(position, names=tuple(path.split("/"))) for position in replicas]
+
+    def rows(self, path, replica=0):
+        return self.brokers(path)[replica].rows(Selection(10_000, allow_reserved=True), 0)
+
+    def enable(self, replicas=ALL):
+        """swift-manage-shard-ranges has found the ranges."""
+        self.set_state([self.own._replace(epoch=self.epoch)], State.SHARDING, replicas)
+        self.set_state(self.shards, State.FOUND, replicas)
+        return self
+
+    def begin(self, replicas=ALL):
+        """The shards exist and are empty, and these replicas have a fresh database beside the retiring one."""
+        self.enable(replicas)
+        now = self.databases.clock.now()
+        root = meta.stamped([("X-Container-Sysmeta-Shard-Quoted-Root", self.root.path)], now)
+        for shard in self.shards:
+            for broker in self.brokers(shard.name):
+                broker.create(*shard.name.split("/"), now, now, 0, root)
+        self.set_state(self.shards, State.CREATED, replicas)
+        for broker in self.brokers(self.path, replicas):
+            location = broker.database.location
+            broker.database.flush()
+            fresh = f"{location.directory}/{location.hash}_{self.epoch}.db"
+            snapshot(location.new_path, fresh)
+            with closing(sqlite3.connect(fresh)) as connection, connection:
+                connection.create_function("chexor", 3, chexor)
+                connection.execute("DELETE FROM object")
+                connection.execute("UPDATE container_info SET id = id || '-fresh'")
+        return self
+
+    def cleave(self, count=None, replicas=ALL):
+        """The first shards have the rows of these replicas."""
+        for shard in self.shards[:count]:
+            rows = [row for replica in replicas for row in self.rows(self.path, replica) if shard.covers(row.name)]
+            for broker in self.brokers(shard.name):
+                broker.add_many(rows)
+        self.set_state(self.shards[:count], State.CLEAVED, replicas)
+        return self
+
+    def finish(self, replicas=ALL, *, tells_root=True):
+        """These replicas have only the fresh database."""
+        self.cleave(None, replicas)
+        own = self.own._replace(epoch=self.epoch, deleted=int(self.root is not self), timestamp=self._now())
+        changed = self.set_state([own], State.SHARDED, replicas) + self.set_state(self.shards, State.ACTIVE, replicas)
+        for broker in self.brokers(self.path, replicas):
+            os.unlink(broker.database.location.new_path)
+        if self.root is not self and tells_root:
+            for broker in self.brokers(self.root.path):
+                broker.merge_shard_ranges(changed)
+        return self
+
+    def set_state(self, ranges, state, replicas=ALL):
+        """Store the ranges with this state and their current counts, here and in their own databases."""
+        changed = []
+        for item in ranges:
+            item = item._replace(state=state, state_timestamp=self._now(), meta_timestamp=self._now())
+            own = [broker for broker in self.brokers(item.name) if item.name != self.path and broker.exists]
+            if own:
+                item = item._replace(object_count=own[0].info().object_count, bytes_used=own[0].info().bytes_used)
+            for broker in (*self.brokers(self.path, replicas), *own):
+                broker.merge_shard_ranges([item])
+            changed.append(item)
+        return changed
+
+    def _range(self, name, lower, upper):
+        return ShardRange(name, self.epoch, lower, upper, 0, 0, self.epoch, 0, State.FOUND, self.epoch, None, 0, -1)
+
+    def _now(self):
+        return self.databases.clock.now().normal
