@@ -35,7 +35,7 @@ from objstore.s3.multipart.policy_values import STORED as POLICY_VALUES
 from objstore.s3.multipart.policy_values import continued_upload
 from objstore.s3.multipart.upload import KIND, Part, Upload, kind_of
 from objstore.s3.patience import patient
-from objstore.wire.container_update import ROW_ETAG
+from objstore.wire.container_update import ROW_ETAG, SENT_OVERRIDE
 
 TOGETHER = 128
 """Parts of a manifest: some 30 KB of it."""
@@ -46,6 +46,8 @@ _TAKEN_OVER_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transie
 _NOT_TAKEN_OVER = frozenset({KIND, POLICY_VALUES, ROW_ETAG})
 _SWIFTS_TYPE, _SWIFTS_HAS_TYPE = "x-object-sysmeta-s3api-content-type", "x-object-sysmeta-s3api-has-content-type"
 _PUT_MANIFEST = "multipart-manifest=put"
+_ROW_SIZE = f"{SENT_OVERRIDE}size"
+"""Set to 0 for manifests: the parts count for the bucket's size already. Listings show the size of the whole."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +199,7 @@ def _stored(call: Call, upload: Upload, begun: Mapping[str, str], parts: Sequenc
         if part.size
     ]
     headers = _object_headers(begun)
+    headers[environ_key(_ROW_SIZE)] = "0"
     headers[environ_key(UPLOAD_ID)] = upload.id
     headers[environ_key(S3_ETAG)] = result.etag
     headers[environ_key(ROW_ETAG)] = f"; s3_etag={result.etag}"
@@ -240,7 +243,9 @@ def _joined(call: Call, upload: Upload, segments: Sequence[KnownSegment], first:
     some = segments[first : first + TOGETHER]
     name = upload.manifest_name(first + 1)
     facts = {**upload.place(name), keys.SEGMENTS: some}
-    answer = call.ask("PUT", key=call.key, query=_PUT_MANIFEST, headers={KEY: quoted(call.key)}, facts=facts)
+    answer = call.ask(
+        "PUT", key=call.key, query=_PUT_MANIFEST, headers={KEY: quoted(call.key), _ROW_SIZE: "0"}, facts=facts
+    )
     if not answer.is_success:
         raise call.failure(answer)
     answer.discard()
