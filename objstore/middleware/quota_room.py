@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
 from objstore.core.quota import NO_QUOTA, Room, Usage, limit_of
-from objstore.core.uploads import BUCKET_FLAG, hidden_container
+from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
 from objstore.http.environ import INFO, Environ, InfoService, WSGIApp
-from objstore.http.subrequest import call, child_environ
+from objstore.http.subrequest import SubResponse, call, child_environ
 from objstore.middleware.versioning.names import versions_container
 
 SOURCE = "QUOTA"
@@ -39,12 +39,19 @@ def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> Usag
     """What a PUT of an object takes the place of, as it is stored and counted. info: of its container."""
     if info.keeps_versions:
         return Usage()
-    stored = "symlink=get&multipart-manifest=get"
+    answer = _head(app, environ, "symlink=get&multipart-manifest=get")
+    if UPLOAD_ID in answer.headers:
+        # The parts of a multipart object go with it; the segments of any other large object stay.
+        answer = _head(app, environ, "symlink=get")
+    size = answer.headers.get("content-length", "")
+    return Usage(int(size), 1) if answer.is_success and size.isdigit() else Usage()
+
+
+def _head(app: WSGIApp, environ: Environ, query: str) -> SubResponse:
     headers = {"x-newest": "true"}
     child = child_environ(
-        environ, "HEAD", environ["PATH_INFO"], source=SOURCE, query=stored, headers=headers, authorized=True
+        environ, "HEAD", environ["PATH_INFO"], source=SOURCE, query=query, headers=headers, authorized=True
     )
     answer = call(app, child)
     answer.discard()
-    size = answer.headers.get("content-length", "")
-    return Usage(int(size), 1) if answer.is_success and size.isdigit() else Usage()
+    return answer
