@@ -13,8 +13,9 @@ from typing import NamedTuple
 
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
+from objstore.db import hidden_containers, pending, schema_account
 from objstore.db import metadata as meta
-from objstore.db import pending, schema_account
+from objstore.db.connection import one_moment
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import Kind
 from objstore.db.location import ACCOUNTS
@@ -75,13 +76,17 @@ class PolicyUsage:
     object_count: int
     bytes_used: int
 
+    def without(self, container_count: int, object_count: int) -> PolicyUsage:
+        return PolicyUsage(self.container_count - container_count, self.object_count - object_count, self.bytes_used)
+
 
 @dataclass(frozen=True, slots=True)
 class AccountState:
-    """One consistent view for a HEAD."""
+    """One consistent view for a HEAD. total: the usage of all policies."""
 
     info: AccountInfo
     policies: Mapping[int, PolicyUsage]
+    total: PolicyUsage
 
 
 class AccountBroker:
@@ -109,15 +114,18 @@ class AccountBroker:
         """Raises NotFound when there is no database."""
         return self.database.read(read_info, fresh=fresh)
 
-    def state(self) -> AccountState:
-        return self.database.read(lambda connection: AccountState(read_info(connection), read_policies(connection)))
+    def state(self, *, for_clients: bool = False) -> AccountState:
+        """for_clients: with the usage that hidden_containers.py describes."""
+        return self.database.read(lambda connection: _read_state(connection, for_clients))
 
-    def page(self, selection: Selection) -> tuple[AccountState, list[Row | str]]:
+    def page(self, selection: Selection, *, for_clients: bool = False) -> tuple[AccountState, list[Row | str]]:
         """A HEAD and a page of (name, object count, bytes, put timestamp, policy) or subdirectories."""
 
         def read(connection: sqlite3.Connection) -> tuple[AccountState, list[Row | str]]:
-            state = AccountState(read_info(connection), read_policies(connection))
-            return state, walk(connection, _LIST, "", (), selection)
+            state, page = _read_state(connection, for_clients), walk(connection, _LIST, "", (), selection)
+            # Where hidden containers are listed, their bytes are in their own rows.
+            adds_bytes = for_clients and not selection.allow_reserved
+            return state, hidden_containers.with_hidden_bytes(connection, page) if adds_bytes else page
 
         return self.database.read(read)
 
@@ -196,6 +204,18 @@ def read_info(connection: sqlite3.Connection) -> AccountInfo:
     if row is None:
         raise MissingStat
     return AccountInfo._make(row)
+
+
+def _read_state(connection: sqlite3.Connection, for_clients: bool) -> AccountState:
+    with one_moment(connection):
+        info, policies = read_info(connection), read_policies(connection)
+        surplus = hidden_containers.surplus(connection) if for_clients and not info.is_deleted else {}
+    total = PolicyUsage(info.container_count or 0, info.object_count, info.bytes_used)
+    for index, counts in surplus.items():
+        total = total.without(*counts)
+        if index in policies:
+            policies[index] = policies[index].without(*counts)
+    return AccountState(info, policies, total)
 
 
 def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:

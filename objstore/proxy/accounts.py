@@ -41,8 +41,9 @@ class Accounts:
         """GET and HEAD."""
         account = _account(path)
         place = self._services.account_place(account)
+        limit = self._limits.account_listing_limit
         try:
-            response = listing(self._services, request, place, self._limits.account_listing_limit)
+            response = listing(self._services, request, place, limit, [account_info.FOR_CLIENTS])
         except BadQuery as error:
             return page(HTTPStatus.BAD_REQUEST, error.reason)
         if response.status == HTTPStatus.NOT_FOUND:

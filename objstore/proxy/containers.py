@@ -11,6 +11,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.headers import environ_key, title
 from objstore.core.names import ClientPath, text_of, wsgi_of
 from objstore.core.policy import Policy
+from objstore.core.uploads import bucket_of
 from objstore.http.access import denial, is_owner
 from objstore.http.environ import RESELLER, Environ
 from objstore.http.request import Request
@@ -30,7 +31,7 @@ from objstore.proxy.shards.listing import with_sharded_rows
 from objstore.proxy.targets import Headers
 from objstore.proxy.timestamps import timestamp_of
 from objstore.wire import account_info, container_change
-from objstore.wire.container_info import RECORD_TYPE, is_sharded, was_deleted
+from objstore.wire.container_info import RECORD_TYPE, is_sharded, last_modified, was_deleted
 from objstore.wire.request import POLICY_INDEX
 
 _ACLS = (("x-container-read", False), ("x-container-write", True))
@@ -80,6 +81,8 @@ class Containers:
         """The answer for the client: with the policy's name, and without what only the owner may see."""
         headers = response.headers
         headers.pop("x-put-timestamp", None)
+        if (modified := last_modified(headers)) is not None:
+            headers["last-modified"] = modified
         index = headers.get(POLICY_INDEX)
         policy = self._services.cluster.policies.by_index(index) if index is not None else None
         if policy is not None and response.status < HTTPStatus.BAD_REQUEST:
@@ -151,6 +154,8 @@ class Containers:
         date = self._writes.date(request, account, container)
         if date is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        if not container_change.keeps_timestamp(request.header):
+            headers = [*headers, container_change.posted(date.stamp)]
         # Without it such a server would take the POST for a later PUT.
         headers = [*headers, container_change.OF_METADATA]
         write = self._writes.send(request, "POST", account, container, headers, date)
@@ -241,7 +246,7 @@ class Containers:
             return failure(HTTPStatus.NOT_FOUND)
         if not info.exists:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        most = settings.max_containers_per_account
+        most = 0 if bucket_of(container) else settings.max_containers_per_account  # That of parts is not counted.
         if most and info.container_count >= most and account not in settings.max_containers_whitelist:
             if not self._infos.container(environ, account, container).exists:
                 return plain(HTTPStatus.FORBIDDEN, f"Reached container limit of {most}")

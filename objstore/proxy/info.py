@@ -12,7 +12,7 @@ them, so no request sees an ACL that was revoked before it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -200,7 +200,7 @@ class Infos:
 
     def _fetch_account(self, environ: Environ, account: str) -> AccountInfo:
         place = self._services.account_place(account)
-        status, headers = self._head(environ, place, "?format=json")
+        status, headers = self._head(environ, place, "?format=json", more=[account_info.FOR_CLIENTS])
         if status == HTTPStatus.NOT_FOUND and account_info.is_deleted(headers):
             status = HTTPStatus.GONE
         return account_info.decode(status, headers)
@@ -241,13 +241,21 @@ class Infos:
         return ObjectInfo(*self._head(environ, place, "", policy_index=index))
 
     def _head(
-        self, environ: Environ, place: Place, query: str, *, policy_index: int | None = None, with_rows: bool = False
+        self,
+        environ: Environ,
+        place: Place,
+        query: str,
+        *,
+        policy_index: int | None = None,
+        with_rows: bool = False,
+        more: Sequence[tuple[str, str]] = (),
     ) -> tuple[int, Mapping[str, str]]:
-        """policy_index: of an object. with_rows: see Services.read_database."""
+        """policy_index: of an object. with_rows: see Services.read_database. more: further headers."""
         services = self._services
         headers = [
             ("Host", environ.get("HTTP_HOST", "localhost")),
             RESERVED_TOO,
+            *more,
             ("X-Timestamp", services.clock.now().internal),
             *trace_headers(environ),
         ]

@@ -5,6 +5,9 @@
     X-Timestamp, X-Put-Timestamp                            when its database was made, and when it was last put
     X-Account-Meta-…, X-Account-Sysmeta-…                   what is stored with it
 
+A request with X-Backend-Objstore-For-Clients: yes gets usage in which hidden containers are part of the container that
+they belong to (db/hidden_containers.py). Swift's proxy does not send it, because it adds the bytes of versions itself.
+
 A 404 says that this server knows nothing of the account. With X-Account-Status: Deleted it was deleted, and clients see
 410. The two are different things: a wrong 404 makes updaters quarantine containers. The same header has the 403 to a
 PUT of an account that was deleted, and the 204 to its DELETE.
@@ -14,17 +17,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from objstore.core.headers import is_true, title
 from objstore.core.info import AccountInfo
 from objstore.core.names import wsgi_of
-from objstore.wire.header_values import count, under
+from objstore.wire.header_values import Header, count, under
 
 STATUS = "x-account-status"
 DELETED: Mapping[str, str] = {STATUS: "Deleted"}
+_FOR_CLIENTS = "x-backend-objstore-for-clients"
+FOR_CLIENTS = (title(_FOR_CLIENTS), "yes")
 _PREFIX, _OF_POLICY = "x-account", "x-account-storage-policy-"
 
 
 def is_deleted(headers: Mapping[str, str]) -> bool:
     return headers.get(STATUS, "").lower() == "deleted"
+
+
+def is_for_clients(header: Header) -> bool:
+    return is_true(header(_FOR_CLIENTS))
 
 
 def usage(containers: int, objects: int, bytes_used: int, policy_name: str | None = None) -> dict[str, str]:

@@ -5,6 +5,7 @@
     > X-Backend-Storage-Policy-Default             PUT, without the other: what a new container gets; one that is there
                                                      keeps its own
     > X-Backend-No-Timestamp-Update: true          POST: changes metadata alone
+    > X-Container-Sysmeta-Objstore-Posted          beside it: the timestamp of a client's POST, for Last-Modified
     < PUT: 201; 202: it was there; 409: it has another policy, or was deleted later
     < POST: 204, 404
     < DELETE: 204, 404; 409: it is not empty, or was put later
@@ -27,6 +28,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from objstore.core.headers import is_true, title
+from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 from objstore.wire.request import of_policy
 
@@ -34,6 +36,7 @@ POLICY_DEFAULT = "x-backend-storage-policy-default"
 _KEEPS_TIMESTAMP = "x-backend-no-timestamp-update"
 OF_METADATA = (title(_KEEPS_TIMESTAMP), "true")
 """The header of a POST that makes no container which was deleted meanwhile."""
+POSTED = "x-container-sysmeta-objstore-posted"
 _FINAL = "x-backend-objstore-final"
 FINAL = (title(_FINAL), "yes")
 CLOSED, OPEN = ("X-Container-Sysmeta-Closed", "yes"), ("X-Container-Sysmeta-Closed", "")
@@ -49,6 +52,10 @@ def is_closed(headers: Mapping[str, str]) -> bool:
 def policy(wanted: int | None, default: int) -> tuple[str, str]:
     """The header of a PUT. wanted: by the owner; None: any."""
     return (title(POLICY_DEFAULT), str(default)) if wanted is None else of_policy(wanted)
+
+
+def posted(timestamp: Timestamp) -> tuple[str, str]:
+    return title(POSTED), timestamp.normal
 
 
 def keeps_timestamp(header: Header) -> bool:

@@ -24,8 +24,9 @@ from typing import NamedTuple
 
 from objstore.core.headers import title
 from objstore.core.info import SHARDED_STATES, ContainerInfo
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import ZERO, Timestamp, http_date
 from objstore.wire.account_update import AccountUpdate
+from objstore.wire.container_change import POSTED
 from objstore.wire.container_update import UNSHARDED
 from objstore.wire.header_values import count, under
 from objstore.wire.request import POLICY_INDEX, of_policy
@@ -86,6 +87,14 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
 def was_deleted(headers: Mapping[str, str]) -> bool:
     """Whether it was deleted after it was last put."""
     return headers.get(DELETED, "") > headers.get(_PUT, "")
+
+
+def last_modified(headers: Mapping[str, str]) -> str | None:
+    """The HTTP date of the last POST if that came after the last PUT; None if the server's Last-Modified is right."""
+    if POSTED not in headers:
+        return None
+    posted = timestamp_in(headers, POSTED)
+    return http_date(posted.ceil_seconds) if posted > timestamp_in(headers, _PUT) else None
 
 
 def deleted_at(headers: Mapping[str, str]) -> Timestamp:

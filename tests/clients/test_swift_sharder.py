@@ -146,6 +146,7 @@ def test_a_container_is_served_at_every_step_of_the_sharder(site):
     site.check_counts()
     site.check_with_swifts_proxy()
 
+    sharder.shard()  # The shards learn from the root that they are active.
     site.enable(site.shards()[-1]["name"], 1)
     for step in range(4):
         sharder.shard()

@@ -26,7 +26,7 @@ def head(service: AccountService, request: Request) -> Response:
     broker = service.broker(path)
     media_type = media_type_of(request)
     try:
-        state = broker.state()
+        state = broker.state(for_clients=account_info.is_for_clients(request.header))
     except NotFound:
         return missing(None, digest_headers(request, None))
     if state.info.is_deleted:
@@ -43,7 +43,7 @@ def get(service: AccountService, request: Request) -> Response:
     selection = selection_of(request, service.node.limits.account_listing_limit)
     media_type = media_type_of(request)
     try:
-        state, page = broker.page(selection)
+        state, page = broker.page(selection, for_clients=account_info.is_for_clients(request.header))
     except NotFound:
         return missing(None, digest_headers(request, None))
     if state.info.is_deleted:
@@ -62,9 +62,9 @@ def missing(info: AccountInfo | None, more: Mapping[str, str] = {}) -> Response:
 
 
 def headers_of(service: AccountService, state: AccountState) -> dict[str, str]:
-    info = state.info
+    info, total = state.info, state.total
     headers = {
-        **account_info.usage(info.container_count or 0, info.object_count, info.bytes_used),
+        **account_info.usage(total.container_count, total.object_count, total.bytes_used),
         "x-timestamp": Timestamp.parse(info.created_at).normal,
         "x-put-timestamp": Timestamp.parse(info.put_timestamp).normal,
     }

@@ -37,7 +37,7 @@ export function containersView(account) {
     }
 
     /**
-     * Of a container that keeps versions the listing has no bytes; the container itself knows them.
+     * Swift's account servers list no bytes for a container that keeps versions; the container itself knows them.
      *
      * @param {ContainerRow} row
      */

@@ -120,10 +120,10 @@ PEERS_DOWN = frozenset({"container.put-account-down", "updater.put-updates-fail"
 LATER_REQUEST_HEADERS: Mapping[str, str] = {
     "x-backend-etag-is-at": "set by large-object filters, which are not built yet",
     "x-backend-ignore-range-if-metadata-present": "set by large-object and symlink filters, which are not built yet",
-    "x-backend-record-type": "asks for shards, which are not built yet",
-    "x-backend-record-shard-format": "asks for shards, which are not built yet",
-    "x-backend-override-shard-name-filter": "asks for shards, which are not built yet",
-    "x-backend-include-deleted": "asks for shards, which are not built yet",
+    "x-backend-record-type": "we ask for shard ranges only once a container says that it has some",
+    "x-backend-record-shard-format": "we ask for shard ranges only once a container says that it has some",
+    "x-backend-override-shard-name-filter": "we ask for shard ranges only once a container says that it has some",
+    "x-backend-include-deleted": "we ask for shard ranges only once a container says that it has some",
     "accept": "only our listing filter reads it",
     "x-symlink-target-etag": "read by the symlink filter alone, which leaves it in sysmeta",
     "x-copy-from": "read by the copy filter alone",
@@ -150,7 +150,7 @@ ASKS_MORE: Mapping[str, str] = {
 }
 FREE_PARAMETERS: Mapping[str, str] = {
     "format": "of no meaning to a HEAD, and sent with every GET",
-    "states": "asks for shards, which are not built yet",
+    "states": "we ask for shard ranges only once a container says that it has some",
     "multipart-manifest": "read by the filters for large objects alone, which take it away",
     "symlink": "read by the symlink filter alone, which takes it away",
     "versions": "read by the versioning filter alone, which takes it away",
