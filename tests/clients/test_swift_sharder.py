@@ -11,7 +11,7 @@ from tests.clients.s3 import ADMIN, Aws
 from tests.clients.swift_sharder import SwiftSharder
 from tests.s3.client import Client
 from tests.s3.signing import Signer
-from tests.support.cluster import Cluster, until
+from tests.support.cluster import Cluster
 from tests.support.rounds import Part, Rounds
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -85,8 +85,9 @@ class Site:
             own = int(headers["x-container-object-count"]), int(headers["x-container-bytes-used"])
             return {own, *((row["count"], row["bytes"]) for row in rows)}
 
-        self.rounds.run(["container-updater"])
-        until(lambda: counts() == {(len(self.names), 2 * len(self.names))}, "the root and the account have the counts")
+        for _ in ("shards to the root", "the root to the account"):
+            self.rounds.run(["container-updater"])
+        assert counts() == {(len(self.names), 2 * len(self.names))}
 
     def check_with_swifts_proxy(self):
         """It lists what we wrote, and we list what it writes."""
@@ -114,6 +115,7 @@ class Site:
 def site(request, tmp_path):
     cluster = Cluster(tmp_path / "ours", nodes=3, part_power=3, consistency=request.param).init()
     cluster.wait_for_slow_nodes()
+    cluster.configure("app:container-server", "report_interval", 0, kind="container")
     with closing(cluster), closing(SwiftSharder(tmp_path / "swift", cluster)) as sharder:
         cluster.start("--no-daemons")
         with Rounds([Part(cluster.directory.root)]) as rounds:

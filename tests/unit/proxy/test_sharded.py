@@ -4,13 +4,17 @@ import json
 import random
 import shutil
 from contextlib import closing
+from functools import partial
 from urllib.parse import quote, urlencode
 
 import pytest
 
+from objstore.container.passes.replicate import Containers
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.timestamp import Timestamp
+from objstore.db.location import CONTAINERS
 from objstore.db.merge import ObjectRow
+from objstore.db.outbound import local_state
 from objstore.db.reclaim import reclaim
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.proxy.shards import listing
@@ -262,8 +266,9 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
     upkeep.forward_rows(root)
     assert [row.name for row in sharding.rows(ROOT, 2)] == ["new"]
     site.nodes.refuses = lambda kind, node, environ: False
+    kindred = Containers(upkeep.secrets, upkeep.ring, upkeep.clock, upkeep)
     for root in sharding.brokers(ROOT):
-        upkeep.forward_rows(root)
+        kindred.prepare(root.database, root.database.read(partial(local_state, datadir=CONTAINERS)))
     assert [sharding.rows(ROOT, replica) for replica in range(3)] == [[], [], []]
     assert site.names() == expected
 
