@@ -93,11 +93,11 @@ class ShardUpkeep:
         return 2 * sum(map(is_success, statuses)) > len(statuses)
 
     def _send(self, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes) -> list[int]:
-        """The status from each primary of account/container; 0 where there was no response."""
+        """The status from each member of account/container; 0 where there was no response."""
         ring = self.ring()
         partition = ring.partition(self.secrets.digest(*path.split("/")))
         headers = [*headers, ("X-Timestamp", self.clock.now().internal), ("Content-Type", "application/json")]
-        replies = self.calls.ask_all(ring.primaries(partition), method, quoted(f"/{partition}/{path}"), headers, body)
+        replies = self.calls.ask_all(ring.members(partition), method, quoted(f"/{partition}/{path}"), headers, body)
         return [reply.status if isinstance(reply, Reply) else 0 for reply in replies]
 
 

@@ -18,7 +18,6 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest, Exchange
 from objstore.proxy.listings import LISTING_BYTES_AT_MOST, fetch, listing_headers
 from objstore.proxy.primary_calls import PrimaryCalls
-from objstore.proxy.quorum import majority
 from objstore.proxy.services import Place, Services, uses_replication
 from objstore.proxy.shards.page import Item
 from objstore.proxy.targets import Headers
@@ -110,7 +109,7 @@ class ShardReads:
 
     def _collect(self, path: str, place: Place, calls: PrimaryCalls) -> Rows | None:
         pages: list[list[ObjectRow]] = []
-        voters, response_count = Voters(), 0
+        voters, response_count = Voters(calls.seats), 0
         has_shards = is_unsupported = False
         calls.ask_all(calls.request)
         while calls.active:
@@ -129,7 +128,7 @@ class ShardReads:
                         continue
                 response_count += 1
                 voters.record(exchange.node, headers)
-            has_quorum = len(voters.indexes) >= majority(len(calls.nodes)) or response_count == len(calls.nodes)
+            has_quorum = len(voters.seats) >= calls.seats.majority or response_count == len(calls.nodes)
             if pages and (has_quorum or not place.settings.is_strong):
                 return Rows(pages, has_shards)
         if is_unsupported:
