@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields
 from typing import Any
 
-from objstore.admin import journal
+from objstore.admin import journal, node_removal
 from objstore.admin.rings import Rings
 from objstore.cluster.change_plan import ChangePlan, Usage
 from objstore.cluster.changes import (
@@ -172,8 +172,9 @@ def remove_node(rings: Rings, node: NodeAddress, *, is_lost: bool = False) -> Wa
 def apply(rings: Rings, wanted: Wanted, version: int, author: str) -> int:
     """Do what was planned for that version of the rings, and note it; prepare() was called. Returns their version now.
     Raises VersionConflict, ChangeRefused; after any other error it may have been done: look."""
-    installed = rings.planner().apply(wanted.change, version, wanted.usage)
-    journal.note(rings.directory, author, *words_of(wanted.change))
+    with node_removal.following(rings.directory, wanted.change):
+        installed = rings.planner().apply(wanted.change, version, wanted.usage)
+        journal.note(rings.directory, author, *words_of(wanted.change))
     return installed.version
 
 

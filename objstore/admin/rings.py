@@ -21,7 +21,7 @@ from objstore.cluster.members import Member
 from objstore.cluster.node_addresses import of_servers
 from objstore.cluster.node_state import ClusterFacts
 from objstore.cluster.ring_manifest import RING_SUFFIX
-from objstore.cluster.servers import PROXY_NODE, ServerFile, read_servers
+from objstore.cluster.servers import PROXY_NODE, ServerFile, glance, read_servers
 from objstore.cluster.usage import measured
 from objstore.core.errors import DomainError
 from objstore.ring.fileformat import load
@@ -46,6 +46,12 @@ class Rings:
     def servers(self) -> list[ServerFile]:
         """The storage servers of this machine."""
         return [server for server in read_servers(self.directory) if server.node != PROXY_NODE]
+
+    @cached_property
+    def _with_removed(self) -> list[ServerFile]:
+        removed = set(self.directory.node_names()) - {server.node for server in self.servers}
+        files = glance(self.directory, with_removed=True) if removed else []
+        return [*self.servers, *(server for server in files if server.node in removed)]
 
     @cached_property
     def nodes(self) -> Mapping[str, NodeAddress]:
@@ -87,6 +93,9 @@ class Rings:
     def node(self, name: str) -> NodeAddress:
         """By its name, or by its address where only one has that. Raises UnknownNode."""
         found = [node for node in self.nodes.values() if name == node.name or name == node.ip]
+        if not found and self.client is None:
+            # A node that was removed can be given drives again.
+            found = [node for node in of_servers(self._with_removed).values() if name == node.name]
         exact = [node for node in found if node.name == name]
         if len(exact or found) == 1:
             return (exact or found)[0]
@@ -96,7 +105,7 @@ class Rings:
     def server(self, node: NodeAddress, kind: str = "object") -> ServerFile | None:
         """A node's server when it is on this machine."""
         role = f"{kind}-server"
-        return next((each for each in self.servers if (each.node, each.role) == (node.name, role)), None)
+        return next((each for each in self._with_removed if (each.node, each.role) == (node.name, role)), None)
 
     def look(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> Look:
         """At drives of a node, by its agent where that is another machine. held, new: see LocalDrives.look."""

@@ -20,11 +20,13 @@ from urllib.parse import unquote
 from objstore.cli.replica_survey import Survey, tool_client, where
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, typed
 from objstore.cli.tool import tool_main, tool_parser
+from objstore.cluster.identity import identity_of
 from objstore.config.cluster import load_cluster
 from objstore.core.headers import title
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
 from objstore.http.client import ConnectionPool, PeerError
+from objstore.http.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.ring.fileformat import RingFileError
 from objstore.ring.model import Node
@@ -169,8 +171,9 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not asked:
         raise CommandError("name an account, or pipe names in; see --help", code=USAGE)
     cluster = load_cluster(arguments.ring_dir)
-    survey = Survey(cluster, tool_client("account-audit", ANSWER_TIMEOUT_S))
-    audit = Audit(survey, arguments.concurrency, arguments.download)
+    with calling_as(identity_of(cluster)):
+        survey = Survey(cluster, tool_client("account-audit", ANSWER_TIMEOUT_S))
+        audit = Audit(survey, arguments.concurrency, arguments.download)
     try:
         for names in asked:
             audit.audit(names)

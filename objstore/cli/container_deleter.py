@@ -18,10 +18,12 @@ from objstore.cli.assembly import internal_pipeline
 from objstore.cli.remote import printable
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
+from objstore.cluster.identity import identity_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.inifile import IniFile
 from objstore.core.timestamp import Timestamp
 from objstore.http.internal import PAGES_AT_MOST, InternalClient, ListingFailed
+from objstore.http.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.ring.fileformat import RingFileError, load
@@ -67,9 +69,10 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     except RingFileError as error:
         raise CommandError(str(error)) from None
     green.patch_sockets()
-    app = internal_pipeline(IniFile(arguments.swift_dir, {}), arguments.swift_dir, arguments.config)
+    with calling_as(identity_of(cluster)):
+        app = internal_pipeline(IniFile(arguments.swift_dir, {}), arguments.swift_dir, arguments.config)
+        rows = QueueRows(direct_client(), lambda: ring, cluster.secrets)
     client = InternalClient(app, "objstore container-deleter")
-    rows = QueueRows(direct_client(), lambda: ring, cluster.secrets)
     queue = _Queue(arguments, cluster, rows)
     path = f"/v1/{arguments.account}/{arguments.container}"
     _check_there(client, path)

@@ -16,6 +16,7 @@ from typing import Any
 from objstore.cli.assembly import internal_pipeline
 from objstore.cli.serve import open_log, priority_of
 from objstore.cli.watchdog import spawn_watchdog
+from objstore.cluster.identity import storage_identity
 from objstore.cluster.servers import PROXY_NODE, ServerFile
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem
@@ -94,9 +95,10 @@ def node_programs(servers: Sequence[ServerFile], log_directory: Path) -> list[Pr
 
 def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
     """Of the processes of a daemon that runs by its own command: as many as its settings want, at most one per disk.
-    [None] for a single process, which does everything."""
+    [None] for a single process, which does everything. Raises ConfigError."""
     section = _section_server_settings(plan)
-    names = Devices(section.devices, section.mount_check).all_names
+    with storage_identity(replace(plan.server, settings=section), load_cluster(Path(section.swift_dir))):
+        names = Devices(section.devices, section.mount_check).all_names
     try:
         count = min(plan.settings.worker_count, len(devices_of(scope, names())))
     except OSError:
@@ -141,18 +143,19 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     assert factory is not None
     try:
         cluster: Cluster = load_cluster(Path(section.swift_dir))
-        the_pass = factory(
-            Surroundings(
-                plan.name,
-                plan.settings,
-                cluster,
-                Devices(section.devices, section.mount_check),
-                (section.bind_ip, section.bind_port or ROLE_PORTS[plan.server.role]),
-                clock,
-                plan.server.ini.own_pairs_only,
-                partial(internal_pipeline, plan.server.ini, Path(section.swift_dir)),
+        with storage_identity(replace(plan.server, settings=section), cluster):
+            the_pass = factory(
+                Surroundings(
+                    plan.name,
+                    plan.settings,
+                    cluster,
+                    Devices(section.devices, section.mount_check),
+                    (section.bind_ip, section.bind_port or ROLE_PORTS[plan.server.role]),
+                    clock,
+                    plan.server.ini.own_pairs_only,
+                    partial(internal_pipeline, plan.server.ini, Path(section.swift_dir)),
+                )
             )
-        )
     except ConfigError as error:
         raise CannotStart([str(problem) for problem in error.problems]) from None
     except RingFileError as error:

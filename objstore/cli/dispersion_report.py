@@ -20,6 +20,8 @@ from objstore.cli.replica_survey import Survey, tool_client, where
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.client.errors import ClientError
+from objstore.cluster.identity import identity_of
+from objstore.http.peer_identity import calling_as
 from objstore.ring.model import Ring
 from objstore.runtime import green
 
@@ -124,7 +126,8 @@ def _reports(setup: Setup) -> Iterator[Dispersion]:
 def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: Ring, policy_index: int) -> Dispersion:
     """Ask every primary of every sample."""
     result = Dispersion(kind, ring)
-    client = tool_client("dispersion-report", ANSWER_TIMEOUT_S)
+    with calling_as(identity_of(setup.cluster)):
+        client = tool_client("dispersion-report", ANSWER_TIMEOUT_S)
     survey = Survey(setup.cluster, client, retries=setup.settings.retries)
     work: deque[tuple[int, tuple[str, ...]]] = deque()
     for names in samples:

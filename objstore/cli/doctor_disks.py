@@ -12,6 +12,7 @@ from itertools import islice
 from pathlib import Path
 
 from objstore.cli.doctor_checks import Finding
+from objstore.cluster.identity import drive_paths, drive_problem, inspecting_guards
 from objstore.cluster.servers import PROXY_NODE, ServerFile
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.runtime.at_once import within
@@ -28,18 +29,24 @@ _KEPT_NAMES = (".data", ".meta", ".ts")
 
 
 def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> Iterator[Finding]:
-    """Every directory of a device, of every storage server."""
-    roots = {server.devices.resolve(): server.settings.mount_check for server in servers if server.node != PROXY_NODE}
-    asked: dict[Path, Callable[[], list[Finding]]] = {}
-    for root, mount_check in sorted(roots.items()):
+    """Every drive of every storage server. Other folders beside the drives are left alone."""
+    by_path: dict[Path, list[ServerFile]] = {}
+    by_root: dict[Path, list[ServerFile]] = {}
+    for server in servers:
+        if server.node != PROXY_NODE:
+            by_root.setdefault(server.devices.resolve(), []).append(server)
+    for root, sharing in sorted(by_root.items()):
         try:
-            names = sorted(entry.name for entry in os.scandir(root) if entry.is_dir())
+            os.listdir(root)
         except OSError as error:
             yield Finding("disks", f"{root}: {error.strerror}", f"make it, or set devices: mkdir -p {root}")
             continue
-        if not names:
+        drives = [(root / path.name, server) for server in sharing for path in drive_paths(server)]
+        if not drives:
             yield Finding("disks", f"{root}: no disk is mounted there", f"mount one at {root}/NAME")
-        asked |= {root / name: partial(_listed, root / name, mount_check) for name in names}
+        for path, server in drives:
+            by_path.setdefault(path, []).append(server)
+    asked = {path: partial(_listed, path, users) for path, users in sorted(by_path.items())}
     answers = within(asked, deadline_s)
     for path in asked:
         if path in answers:
@@ -50,8 +57,12 @@ def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> I
             )
 
 
-def _listed(path: Path, mount_check: bool) -> list[Finding]:
-    return list(of_disk(path, mount_check))
+def _listed(path: Path, servers: Sequence[ServerFile]) -> list[Finding]:
+    """A drive that belongs elsewhere is reported, and nothing is written to it."""
+    cause, _, next_step = drive_problem(inspecting_guards(servers), path.name).rpartition("; ")
+    if cause:
+        return [Finding("disks", cause, next_step)]
+    return list(of_disk(path, any(server.settings.mount_check for server in servers)))
 
 
 def of_disk(

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
+from objstore.cluster.identity import identity_of
 from objstore.config.cluster import load_cluster
 from objstore.container.passes.reconcile_plan import (
     DELETE_TYPE,
@@ -22,6 +23,7 @@ from objstore.container.passes.reconcile_plan import (
 )
 from objstore.core.timestamp import Timestamp
 from objstore.db.misplaced import QUEUE_ACCOUNT, QUEUE_POLICY
+from objstore.http.peer_identity import calling_as
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import QueueRows, direct_client
@@ -68,7 +70,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     at: Timestamp = arguments.timestamp
     queue = queue_container(at)
     name = entry_name(arguments.policy_index, *arguments.path)
-    rows = QueueRows(direct_client(), lambda: ring, cluster.secrets)
+    with calling_as(identity_of(cluster)):
+        rows = QueueRows(direct_client(), lambda: ring, cluster.secrets)
     queued_at = SystemClock().now() if arguments.force else at
     content_type = DELETE_TYPE if arguments.op == "DELETE" else PUT_TYPE
     replies = rows.add(

@@ -15,11 +15,13 @@ from objstore.cluster.client import is_of_several
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.peer_gate import rsync_gate
 from objstore.cluster.servers import ServerFile
+from objstore.config.cluster import load_cluster
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import Address, is_free
 from objstore.runtime.priority import give_way
 from objstore.runtime.supervisor import CannotStart
 from objstore.runtime.worker import Program, Worker
+from objstore.wire.identity import cluster_id
 
 ROLE = "rsync"
 PREDECESSOR_S = 35.0
@@ -49,10 +51,14 @@ def write(
     directory: ClusterDirectory, servers: Sequence[ServerFile], where: rsyncd.Listening, others: Iterable[str] = ()
 ) -> None:
     """etc/rsyncd.conf, which a running daemon reads again at every connection. others: addresses and networks besides
-    our own that may bring files. Raises OSError."""
+    our own that may bring files. Raises OSError, ConfigError."""
     lock_file = str(directory.run.resolve() / "rsync.lock")
     owner = (os.geteuid(), os.getegid()) if os.geteuid() == 0 else None
-    text = rsyncd.text(where, rsyncd.modules(servers), lock_file, owner, others)
+    check = rsyncd.Check(
+        str(directory.etc.resolve() / rsyncd.CHECK_NAME), cluster_id(load_cluster(directory.etc).secrets)
+    )
+    Fs().replace_file(check.script, rsyncd.CHECK_SCRIPT.encode())
+    text = rsyncd.text(where, rsyncd.modules(servers), lock_file, owner, others, check)
     Fs().replace_file(str(directory.etc / rsyncd.FILE_NAME), text.encode())
 
 

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from objstore.admin.node_removal import mark_earlier_removals
 from objstore.cli import agent, daemons, init, rsync_daemon, steps
 from objstore.cli.banner import banner
 from objstore.cli.checks import checked
@@ -59,6 +60,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         return OK
     with said():
         Holder(directory.etc).repair()
+    mark_earlier_removals(directory)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if has_console:
         _make_console(directory, terminal)

@@ -7,21 +7,20 @@ modules reach them without links, which rsync refuses to follow. Everything is l
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from itertools import islice
 from pathlib import Path
 
+from objstore.cluster.drive_data import sampled
 from objstore.cluster.init import InitError, check_directory
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.db.check import path_matches
+from objstore.ring.drive_label import DIRECTORY as LABELS
+from objstore.ring.drive_label import Label, foreign_label, read_labels
 from objstore.runtime.devices import is_safe_name
 from objstore.runtime.fs import Fs
-from objstore.storage import metadata
+from objstore.wire.identity import cluster_id
 
-_FILES_CHECKED = 3
-"""Of a kind and drive: one tells, a few make sure that it is not a stray."""
 _DRIVES_MAX = 1000
 
 
@@ -71,14 +70,30 @@ def found(paths: Sequence[Path], fs: Fs) -> Drives:
 
 
 def check_data(drives: Drives, secrets: HashSecrets) -> None:
-    """Data on them was written with these secrets, or there is none. Raises DriveError."""
+    """No drive has a label or data of another cluster. Raises DriveError, OSError."""
     for path in drives.paths:
-        foreign = next(_foreign_files(path, secrets), None)
+        foreign = next((file for file, is_ours in sampled(path, secrets) if not is_ours), None)
         if foreign is not None:
             raise DriveError(
                 f"{path}: holds data of another cluster ({foreign.relative_to(path)} was written with other hash "
                 "secrets); empty it, or name another drive"
             )
+        label = foreign_label(read_labels(path), cluster_id(secrets))
+        if label is not None:
+            raise DriveError(
+                f"{path}: is the drive {label.place} of another cluster ({label.cluster}); empty it, including its "
+                f"folder {LABELS}, or name another drive"
+            )
+
+
+def check_unused(path: Path, is_in_use: Callable[[Label], bool]) -> None:
+    """A drive that is about to be added is not in use at another place of this cluster. Raises DriveError, OSError."""
+    label = next(filter(is_in_use, read_labels(path).values()), None)
+    if label is not None:
+        raise DriveError(
+            f"{path}: is the drive {label.place}, which this cluster still uses; mount it at its own place, or take it "
+            "out of the rings first: objstore drive remove"
+        )
 
 
 def _check(path: Path, fs: Fs) -> None:
@@ -92,25 +107,3 @@ def _check(path: Path, fs: Fs) -> None:
         raise DriveError(str(error)) from None
     except OSError as error:
         raise DriveError(f"{path}: cannot be used ({error.strerror})") from None
-
-
-def _foreign_files(path: Path, secrets: HashSecrets) -> Iterator[Path]:
-    for pattern in ("accounts/*/*/*/*.db", "containers/*/*/*/*.db"):
-        for database in islice(path.glob(pattern), _FILES_CHECKED):
-            if not path_matches(database, secrets):
-                yield database
-    for pattern in ("objects/*/*/*/*.data", "objects-*/*/*/*/*.data"):
-        for file in islice(path.glob(pattern), _FILES_CHECKED):
-            if not _is_at_home(file, secrets):
-                yield file
-
-
-def _is_at_home(file: Path, secrets: HashSecrets) -> bool:
-    """Whether an object's name, hashed, is its directory's. One that cannot be read proves nothing."""
-    try:
-        with file.open("rb") as opened:
-            name = metadata.read(Fs(), opened.fileno(), lambda _: None).name
-    except (OSError, metadata.BadMetadata):
-        return True
-    parts = name.removeprefix("/").split("/", 2)
-    return len(parts) != 3 or secrets.hash_path(*parts) == file.parent.name

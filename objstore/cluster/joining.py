@@ -30,7 +30,7 @@ from objstore.cluster.channel import Peer, exchange
 from objstore.cluster.cluster_key import KEY_FILE, TEXT_MAX
 from objstore.cluster.cluster_key import parse as parse_key
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.drives import Drives, check_data
+from objstore.cluster.drives import Drives, check_data, check_unused
 from objstore.cluster.first_node import AGENT_PORT, new_id
 from objstore.cluster.init import InitError, check_directory, free_port
 from objstore.cluster.join_draft import DRAFT, STATE, Begun, keep, resumed, shared_and_members
@@ -41,6 +41,7 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.token import Token
 from objstore.config.cluster import load_cluster
 from objstore.http.status import HTTPStatus, is_success
+from objstore.ring.drive_label import remove_labels
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import is_free, shown
 from objstore.runtime.votes import withhold
@@ -200,6 +201,9 @@ class _Writing:
         node_layout.write_shared(self._draft, self._begun.shared)
         check_data(self._plan.drives, load_cluster(self._draft).secrets)
         begun, plan = self._begun, self._plan
+        in_use = {shown((node.ip, port)) for node in begun.members.nodes for port in node.ports.values()}
+        for drive in plan.drives.paths:
+            check_unused(drive, lambda label: label.addresses[0] in in_use)
         applicant = Applicant(
             begun.node_id,
             plan.name,
@@ -247,6 +251,7 @@ class _Writing:
     def files(self, node: Member, members: Members) -> None:
         draft, begun, plan = self._draft, self._begun, self._plan
         for drive in plan.drives.paths:
+            remove_labels(self._fs, drive)
             withhold(self._fs, drive)
         rings = self._calls.rings(self._holder)
         InstalledRings(draft, self._fs).install(rings)

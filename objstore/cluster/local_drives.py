@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,16 +18,19 @@ from objstore.cluster import drive_weights
 from objstore.cluster.change_plan import Usage
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.disk_facts import disk_fact
-from objstore.cluster.drives import DriveError, Drives, check_data
+from objstore.cluster.drives import DriveError, Drives, check_data, check_unused
 from objstore.cluster.holder_messages import usage_of, usage_to_json
+from objstore.cluster.identity import places_of
 from objstore.cluster.init import InitError, check_directory
 from objstore.cluster.ring_manifest import RING_SUFFIX
 from objstore.cluster.servers import PROXY_NODE, ServerFile, glance
 from objstore.cluster.strict_json import Fields
 from objstore.cluster.usage import measured
 from objstore.config.cluster import load_cluster
+from objstore.ring.drive_label import Label, remove_labels
 from objstore.ring.fileformat import load
 from objstore.ring.model import Ring
+from objstore.ring.places import Places
 from objstore.runtime.devices import is_safe_name
 from objstore.runtime.fs import Fs
 from objstore.runtime.votes import withhold
@@ -95,11 +99,18 @@ class LocalDrives:
         except InitError as error:
             raise DriveError(str(error)) from None
         check_data(Drives(path.parent, (drive,), server.settings.mount_check), load_cluster(server.swift_dir).secrets)
+        places = [places_of(each).current for each in self._servers()]
+        # A drive that is in the rings at this very place keeps its labels; the plan refuses to add it again.
+        is_new = not any(drive in each.own_names for each in places)
+        if is_new:
+            check_unused(path, partial(_is_in_use, places, may_have_data))
         if self.left_on([drive]) and not may_have_data:
             raise DriveError(
                 f"{path}: holds partitions already, from which deleted objects may come back: empty it, or say "
                 "--keep-data when it left the rings less than reclaim_age (a week) ago"
             )
+        if is_new:
+            remove_labels(Fs(), path)
         withhold(Fs(), path)
 
     def path(self, drive: str) -> Path:
@@ -110,13 +121,22 @@ class LocalDrives:
 
     def _server(self) -> ServerFile:
         """The object server: all three have the same drives."""
-        server = next(
-            (each for each in glance(self.directory) if (each.node, each.role) == (self.node, "object-server")), None
-        )
+        server = next((each for each in self._servers() if each.role == "object-server"), None)
         if server is None:
             raise DriveError(f"{self.node}: {self.directory.root} has no object server of that node")
         return server
 
+    def _servers(self) -> list[ServerFile]:
+        return [each for each in glance(self.directory, with_removed=True) if each.node == self.node]
+
     def _rings(self) -> Mapping[str, Ring]:
         paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
         return {path.name.removesuffix(RING_SUFFIX): load(path) for path in paths}
+
+
+def _is_in_use(places: Sequence[Places], may_have_data: bool, label: Label) -> bool:
+    """With --keep-data, a drive may take another name on its own node, as in `drive replace OLD NEW`."""
+    address = label.addresses[0]
+    return any(
+        each.has(address, label.name) and not (may_have_data and address in each.own_addresses) for each in places
+    )

@@ -7,16 +7,18 @@ with (with others every path is wrong, and the cluster looks empty).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
+from pathlib import Path
 
+from objstore.cluster.drive_data import sampled
+from objstore.cluster.identity import drive_paths
 from objstore.cluster.servers import ServerFile
 from objstore.config.cluster import Cluster
-from objstore.db.check import path_matches
+from objstore.config.server import FOR_PEOPLE
+from objstore.ring.drive_label import DIRECTORY as LABELS
+from objstore.ring.drive_label import read_labels
 from objstore.ring.fileformat import RingFileError, load
 from objstore.runtime.listen import shown
-
-# Databases of a device that are opened to check the secrets: one tells, a few make sure that it is not a stray.
-_DATABASES_CHECKED = 3
+from objstore.wire.identity import cluster_id
 
 
 def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
@@ -38,16 +40,31 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
 
 
 def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
-    """A database whose directory is not where these hash secrets put its account or container."""
-    for server in servers:
-        for base in {"account-server": ("accounts",), "container-server": ("containers",)}.get(server.role, ()):
-            for path in islice(server.devices.glob(f"*/{base}/*/*/*/*.db"), _DATABASES_CHECKED):
-                if not path_matches(path, cluster.secrets):
-                    yield (
-                        f"{cluster.swift_dir / 'swift.conf'}: [swift-hash]: these secrets do not match the data in "
-                        f"{server.devices}: {path.name} was written with others; put the old swift.conf back"
-                    )
+    """Some drive was written with other hash secrets, and none with these.
+
+    One drive that matches shows that swift.conf is right. A foreign drive beside it does not prevent the start: its
+    servers refuse it, and status names it."""
+    mismatch = ""
+    for drive in sorted({path for server in servers if server.role not in FOR_PEOPLE for path in drive_paths(server)}):
+        try:
+            for file, is_ours in _evidence(drive, cluster):
+                if is_ours:
                     return
+                mismatch = mismatch or f"{drive}: {file.relative_to(drive)}"
+        except OSError:
+            continue  # Status and doctor report a drive that cannot be read.
+    if mismatch:
+        yield (
+            f"{cluster.swift_dir / 'swift.conf'}: [swift-hash]: these secrets do not match the data in {mismatch} was "
+            "written with others; put the old swift.conf back, or mount the right drive there"
+        )
+
+
+def _evidence(drive: Path, cluster: Cluster) -> Iterator[tuple[Path, bool]]:
+    """(file, whether it was written with these secrets)."""
+    for ring_name, label in read_labels(drive).items():
+        yield drive / LABELS / ring_name, label.cluster == cluster_id(cluster.secrets)
+    yield from sampled(drive, cluster.secrets)
 
 
 def _rings(cluster: Cluster) -> Iterator[tuple[str, str]]:

@@ -7,6 +7,7 @@
 Modules can be written to, but not read or listed; nothing can be deleted or overwritten in place; symbolic links that
 somebody sends are made harmless. `objstore up` writes the file anew at every start and runs one rsync daemon on
 loopback for all nodes of a directory; on a machine of its own rsync is the system's service (etc/rsyncd.conf-sample).
+Before each transfer that daemon runs CHECK_SCRIPT, which compares the sender's cluster and the drive's label.
 See doc/formats/replication.md. Source: rsyncd.conf(5).
 """
 
@@ -14,12 +15,37 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.servers import ServerFile
+from objstore.replication.rsync_module import CLUSTER_OPTION, REFUSAL
+from objstore.ring.drive_label import DIRECTORY as LABELS
+from objstore.runtime.listen import Address, shown
 
 FILE_NAME = "rsyncd.conf"
+CHECK_NAME = "rsyncd-check.sh"
+CHECK_SCRIPT = f"""\
+# Written by objstore up at every start. rsync runs it before each transfer, with: CLUSTER_ID KIND ADDRESS_PATTERN.
+# It refuses a sender of another cluster, and any folder that the module's own server has not labelled as its drive.
+refuse() {{
+    echo "{REFUSAL}$1"
+    exit 1
+}}
+sender=$(env | sed -n 's/^RSYNC_ARG[0-9]*={CLUSTER_OPTION}//p')
+[ "${{sender:-$1}}" = "$1" ] || refuse "this daemon belongs to another cluster ($1)"
+drive=${{RSYNC_REQUEST#*/}}
+case /$drive/ in */../*) refuse "the path leaves its drive" ;; esac
+drive=${{drive%%/*}}
+for label in "$RSYNC_MODULE_PATH/$drive/{LABELS}/$2"*; do
+    [ -f "$label" ] && read -r cluster name _ address replication _ <"$label" || continue
+    [ "$cluster $name" = "$1 $drive" ] || continue
+    case $address in $3) exit 0 ;; esac
+    case $replication in $3) exit 0 ;; esac
+done
+refuse "$drive is not labelled as a drive of this server; see objstore status on its node"
+"""
 _OURS = re.compile(r"rsync://(?P<ip>127\.0\.0\.1|\{replication_ip\}):(?P<port>[0-9]{1,5})/")
 _FILTERS = {
     # Nobody brings digests or locks: those are made where they are.
@@ -67,11 +93,21 @@ class Listening:
 
 @dataclass(frozen=True, slots=True)
 class Module:
-    """name: in the address. kind: of server, whose files may come. path: the directory that holds the devices."""
+    """name: in the address. kind: of server, whose files may come. path: the directory that holds the devices.
+    address: of its server; None for a module that is not checked."""
 
     name: str
     kind: str
     path: str
+    address: Address | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """script: the path of a file with CHECK_SCRIPT. cluster: this cluster's ID."""
+
+    script: str
+    cluster: str
 
 
 def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> Listening | None:
@@ -97,7 +133,7 @@ def modules(servers: Iterable[ServerFile]) -> list[Module]:
     for server in servers:
         kind = server.role.removesuffix("-server")
         if kind in _FILTERS:
-            found.append(Module(f"{kind}_{server.address[1]}", kind, os.path.abspath(server.devices)))
+            found.append(Module(f"{kind}_{server.address[1]}", kind, os.path.abspath(server.devices), server.address))
     return found
 
 
@@ -107,6 +143,7 @@ def text(
     lock_file: str,
     owner: tuple[int, int] | None,
     others: Iterable[str] = (),
+    check: Check | None = None,
 ) -> str:
     """The file. owner: (uid, gid) that files get when rsync runs as root. others: addresses and networks besides our
     own that may bring files."""
@@ -121,7 +158,7 @@ def text(
     ]
     if owner is not None:
         parts.append(_OWNER.format(uid=owner[0], gid=owner[1]))
-    parts += [_module(module, lock_file) for module in served]
+    parts += [_module(module, lock_file) + _check_line(module, check) for module in served]
     return "".join(parts)
 
 
@@ -143,6 +180,15 @@ def sample() -> str:
     served = [Module(kind, kind, "/srv/node") for kind in _FILTERS]
     owner = "uid = swift\ngid = swift\n"
     return head + owner + "".join(_module(module, "/run/lock/rsync-objstore") for module in served)
+
+
+def _check_line(module: Module, check: Check | None) -> str:
+    if check is None or module.address is None:
+        return ""
+    ip, port = module.address
+    # A shell pattern, in which the brackets of an IPv6 address need escaping.
+    pattern = f"*:{port}" if ip in ("0.0.0.0", "::") else shown(module.address).replace("[", "[[]")
+    return f"pre-xfer exec = {shlex.join(['/bin/sh', check.script, check.cluster, module.kind, pattern])}\n"
 
 
 def _module(module: Module, lock_file: str) -> str:

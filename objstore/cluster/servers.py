@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.cluster import console_origins
+from objstore.cluster import console_origins, removed_nodes
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.config.errors import ConfigError, ConfigProblem, located
 from objstore.config.inifile import DEFAULT, Entry, IniFile, read_ini
@@ -67,10 +68,11 @@ def read_server(path: Path, role: str, node: str) -> ServerFile:
 
 def read_servers(directory: ClusterDirectory) -> list[ServerFile]:
     """Every server of a cluster directory: storage servers node by node, then the proxy, which lets in the
-    pages of the browser console, and that. Raises ConfigError."""
+    pages of the browser console, and that. Nodes that were removed are left out (removed_nodes.py). Raises
+    ConfigError."""
     servers: list[ServerFile] = []
     problems: list[ConfigProblem] = []
-    for path, role, node in _files(directory):
+    for path, role, node in _files(directory, with_removed=False):
         try:
             server = read_server(path, role, node)
             servers.append(server if node == PROXY_NODE else _with_cache(server, directory.cache(node)))
@@ -82,11 +84,11 @@ def read_servers(directory: ClusterDirectory) -> list[ServerFile]:
     return _with_console(servers)
 
 
-def glance(directory: ClusterDirectory) -> list[ServerFile]:
+def glance(directory: ClusterDirectory, *, with_removed: bool = False) -> list[ServerFile]:
     """As read_servers(), for who does not start them: of each file only [DEFAULT] is read. Raises ConfigError."""
     servers: list[ServerFile] = []
     problems: list[ConfigProblem] = []
-    for path, role, node in _files(directory):
+    for path, role, node in _files(directory, with_removed):
         try:
             servers.append(glance_at(path, role, node))
         except ConfigError as error:
@@ -108,7 +110,7 @@ def glance_at(path: Path, role: str, node: str) -> ServerFile:
 def recon_directories(directory: ClusterDirectory) -> dict[str, Path]:
     """Node to its recon cache, as its object server's file says; where that cannot be read, the usual place."""
     found = {}
-    for node in directory.node_names():
+    for node in current_nodes(directory):
         found[node] = directory.cache(node)
         try:
             value = read_ini(directory.server_conf(node, "object")).pairs(DEFAULT).get(RECON_KEY)
@@ -117,6 +119,27 @@ def recon_directories(directory: ClusterDirectory) -> dict[str, Path]:
         if value:
             found[node] = Path(value)
     return found
+
+
+def current_nodes(directory: ClusterDirectory) -> list[str]:
+    """The directory's nodes, without those that were removed."""
+    return [
+        node
+        for node in directory.node_names()
+        if not removed_nodes.is_marked(directory, node) or is_in_rings(directory, node)
+    ]
+
+
+def is_in_rings(directory: ClusterDirectory, node: str) -> bool:
+    """True also if a ring cannot be read. A server whose file cannot be read has no address that a ring could name."""
+    in_rings = removed_nodes.ring_addresses(directory)
+    if in_rings is None:
+        return True
+    for kind in STORAGE_KINDS:
+        with suppress(ConfigError):
+            if glance_at(directory.server_conf(node, kind), f"{kind}-server", node).address in in_rings:
+                return True
+    return False
 
 
 def _own_settings(ini: IniFile) -> tuple[ServerSettings, list[Problem]]:
@@ -133,8 +156,8 @@ def _with_cache(server: ServerFile, cache: Path) -> ServerFile:
     return dataclasses.replace(server, ini=dataclasses.replace(server.ini, defaults=defaults))
 
 
-def _files(directory: ClusterDirectory) -> Iterator[tuple[Path, str, str]]:
-    for node in directory.node_names():
+def _files(directory: ClusterDirectory, with_removed: bool) -> Iterator[tuple[Path, str, str]]:
+    for node in directory.node_names() if with_removed else current_nodes(directory):
         for kind in STORAGE_KINDS:
             yield directory.server_conf(node, kind), f"{kind}-server", node
     if directory.has_proxy:

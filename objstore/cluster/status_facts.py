@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -15,6 +16,7 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.disk_facts import disk_fact
+from objstore.cluster.identity import drive_problem, identity_of, inspecting_guards
 from objstore.cluster.servers import ServerFile, glance, recon_directories
 from objstore.cluster.verdict import (
     CopiesFact,
@@ -27,16 +29,20 @@ from objstore.cluster.verdict import (
     copies_missing,
 )
 from objstore.cluster.voteless import Voteless
+from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.daemon import recon
+from objstore.http.peer_identity import NEXT_STEP
 from objstore.ring.fileformat import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.at_once import within
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.listen import Address
+from objstore.runtime.listen import Address, shown
 
 DEADLINE_S = 1.5
 """For all nodes together: status answers in two seconds."""
+PROBE_S = 0.8
+"""For the identity of all servers that are not running on this machine."""
 _KINDS = ("account", "container", "object")
 
 Rings = Mapping[Path, Mapping[str, Ring]]
@@ -60,7 +66,7 @@ def gather(
     *,
     deadline_s: float = DEADLINE_S,
 ) -> Facts:
-    """What is known of a cluster now; blocks for deadline_s at most.
+    """What is known of a cluster now; blocks for deadline_s (or PROBE_S) at most.
 
     processes: rows of the supervisor's answer. daemons: entries of daemons.recon with their "daemon" and "node". A disk
     or a file that cannot be read is a fact too: nothing is raised for it.
@@ -77,12 +83,16 @@ def gather(
         return Facts(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
     rings = load_rings(servers)
     asked = _questions(directory, servers, rings)
-    found = within(asked, deadline_s)
+    with ThreadPoolExecutor(1) as pool:
+        probes = pool.submit(_wrong_servers, process_facts, servers, rings)
+        found = within(asked, deadline_s)
+    wrong = probes.result()
     elsewhere = _of_other_nodes(directory, set(asked))
     disks = tuple(disk for each in found.values() for disk in each.disks)
     # The copies of a node that is silent are not counted as lost: a busy machine is no proof.
     silent = [node for node in asked if node not in found]
-    lost = _lost(process_facts, servers, disks)
+    lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
+    node_at = {server.address: server.node for server in servers}
     return Facts(
         process_facts,
         daemon_facts,
@@ -97,6 +107,7 @@ def gather(
         ),
         lost,
         elsewhere.voteless,
+        tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
     )
 
 
@@ -112,6 +123,25 @@ def _questions(
         node: partial(_of_node, files, caches.get(node, directory.cache(node)), rings)
         for node, files in by_node.items()
     }
+
+
+def _wrong_servers(processes: Iterable[ProcessFact], servers: Sequence[ServerFile], rings: Rings) -> dict[Address, str]:
+    """A sentence for each address in the rings that another server has taken. Running local servers hold their own."""
+    ready = {(process.role, process.node) for process in processes if process.state == "ready"}
+    devices = [device for by_name in rings.values() for ring in by_name.values() for device in ring.devices if device]
+    addresses = {(device.ip, device.port) for device in devices}
+    addresses -= {server.address for server in servers if (server.role, server.node) in ready}
+    if not addresses:
+        return {}
+    # Imported here, because it brings the agents' TLS channel along, which a healthy single machine does not need.
+    from objstore.cluster.wrong_servers import wrong_servers
+
+    try:
+        identity = identity_of(load_cluster(servers[0].swift_dir))
+    except ConfigError:
+        return {}
+    found = wrong_servers(identity, addresses, PROBE_S)
+    return {address: f"{shown(address)}: {reason}; {NEXT_STEP}" for address, reason in found.items()}
 
 
 def _of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
@@ -156,9 +186,12 @@ def _of_node(files: Sequence[ServerFile], cache: Path, rings: Rings) -> _OfNode:
     for swift_dir in sorted({server.swift_dir for server in files}):
         found.digests |= {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
     voteless = Voteless(cache, SystemClock()).by_drive(files, rings)
+    guards = inspecting_guards(files)
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
         for name, weight in sorted(_weights(files, rings).items()):
             fact = disk_fact(node, root / name, mount_check)
+            if not fact.problem and (problem := drive_problem(guards, name)):
+                fact = DiskFact(node, name, problem)
             found.disks.append(replace(fact, is_drained=not weight, voteless=voteless[name]))
     return found
 

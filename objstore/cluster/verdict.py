@@ -133,7 +133,8 @@ class Facts:
     """digests: ring name → node → a digest of its file, "" where it is missing. voteless: of nodes on other machines,
     which have no disks here: partitions that their drives have no vote for. unknown: (node, sentence) of what could not
     be found out. lost: (address, device) of copies on this machine that do not answer; device "" is all of that
-    address."""
+    address. wrong_servers: (node, sentence) for each address in the rings at which another server responds; node is ""
+    for an address on another machine."""
 
     processes: tuple[ProcessFact, ...] = ()
     daemons: tuple[DaemonFact, ...] = ()
@@ -144,6 +145,7 @@ class Facts:
     unknown: tuple[tuple[str, str], ...] = ()
     lost: frozenset[tuple[Address, str]] = frozenset()
     voteless: Mapping[str, int] = field(default_factory=dict)
+    wrong_servers: tuple[tuple[str, str], ...] = ()
 
 
 def verdict(found: Iterable[Reason]) -> Verdict:
@@ -156,6 +158,7 @@ def reasons(facts: Facts, now_s: float) -> list[Reason]:
     """Everything that speaks against OK, the worst first. now_s: seconds since the epoch."""
     found = [
         *_of_copies(facts.copies),
+        *(_degraded("wrong-server", node, text) for node, text in facts.wrong_servers),
         *_of_processes(facts.processes),
         *(reason for disk in facts.disks for reason in _of_disk(disk, now_s)),
         *_of_empty_disks(facts.disks),

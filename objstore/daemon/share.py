@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Collection, Iterable
+from functools import partial
 
 from objstore.http.client import ConnectionPool, PeerError
 from objstore.ring.model import Ring
@@ -61,15 +62,15 @@ def myself(members: Iterable[str], addresses: Collection[str], port: int) -> str
 class Shares:
     """rank(key) of the server at `address`, over the nodes that a ring has at the moment of asking.
 
-    rank: how many nodes come before this one, 0 if none of those can be reached. can_reach(ip, port): can_connect, or
-    a test's own."""
+    rank: how many nodes come before this one, 0 if none of those can be reached. can_reach(ip, port): by default
+    can_connect."""
 
     def __init__(
         self,
         ring: Callable[[], Ring],
         address: Address,
         monotonic: Callable[[], float],
-        can_reach: Callable[[str, int], bool],
+        can_reach: Callable[[str, int], bool] | None = None,
     ) -> None:
         ip, port = address
         self._ring = ring
@@ -77,7 +78,7 @@ class Shares:
         self._addresses = local_addresses(ip), local_addresses()
         self._port = port
         self._monotonic = monotonic
-        self._can_reach = can_reach
+        self._can_reach = can_reach or partial(can_connect, pool=ConnectionPool())
         self._seen: dict[str, tuple[float, bool]] = {}
 
     def rank(self, key: str) -> int:
@@ -97,16 +98,13 @@ class Shares:
         return is_there
 
 
-def can_connect(ip: str, port: int) -> bool:
-    """Whether somebody listens there."""
+def can_connect(ip: str, port: int, pool: ConnectionPool | None = None) -> bool:
+    """Whether a server listens there. pool: with a cluster identity, a server of another cluster does not count."""
     try:
-        _pool.connect_new(ip, port, CONNECT_TIMEOUT_S).close()
+        (pool or ConnectionPool()).connect_new(ip, port, CONNECT_TIMEOUT_S).close()
     except PeerError:
         return False
     return True
-
-
-_pool = ConnectionPool()
 
 
 def _weight(key: str, name: str) -> bytes:

@@ -3,7 +3,7 @@
 A Connection belongs to one green thread at a time and carries one exchange: send_request (and send, for a body),
 read_head, then the body, then release(). The try_ calls never wait: one green thread can feed many peers with
 green.wait_any over their descriptors, and wait for the first of many answers with wait_for_head. Nothing is added to a
-request but what the caller gives.
+request but the cluster identity of its pool (http/peer_identity.py).
 """
 
 from __future__ import annotations
@@ -24,12 +24,14 @@ from objstore.http.framing import (
 )
 from objstore.http.head import RESPONSE_LIMITS, HeadError, HeadScanner, ResponseHead, head_bytes, parse_response
 from objstore.http.peer_errors import BadResponse, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.peer_identity import Peer
 from objstore.http.pipes import PIPE_BYTES, pipe
 from objstore.http.reading import BodyReader
 from objstore.http.status import HTTPStatus
 from objstore.http.stream import PeerStream
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.runtime.watch import Watch, wait_any_readable
+from objstore.wire.identity import REFUSED
 
 _RECEIVE_BYTES = 65536
 _FINAL = HTTPStatus.OK
@@ -73,9 +75,13 @@ class Connection:
         "_is_drained",
         "_may_change_over",
         "_is_closed",
+        "_identity",
+        "_is_identified",
     )
 
-    def __init__(self, home: Home, address: Address, stream: PeerStream, *, is_reused: bool) -> None:
+    def __init__(
+        self, home: Home, address: Address, stream: PeerStream, *, is_reused: bool, peer: Peer | None = None
+    ) -> None:
         self.fd = stream.fd
         self.is_reused = is_reused
         self.has_answer_begun = False
@@ -92,6 +98,13 @@ class Connection:
         self._is_drained = True
         self._may_change_over = False
         self._is_closed = False
+        self._identity = peer
+        self._is_identified = True
+
+    def identify(self) -> None:
+        """Check the server behind a new connection, now or when it first responds. Raises WrongServer."""
+        if self._identity is not None:
+            self._is_identified = self._identity.check_before_request()
 
     # Sending
 
@@ -108,6 +121,8 @@ class Connection:
                 self._unsent = int(value)
             elif len(name) == 17 and name.lower() == "transfer-encoding":
                 self._unsent = None
+        if self._identity is not None:
+            headers.append(self._identity.header)
         head = head_bytes(f"{method} {target} HTTP/1.1", headers)
         self._count(len(body))
         self._send(head + body if body else head, timeout_s)
@@ -177,7 +192,7 @@ class Connection:
         return not watch.is_readable and not watch.has_hung_up
 
     def try_read_head(self) -> ResponseHead | None:
-        """The next head, final or interim, if it is there."""
+        """The next head, final or interim, if it is there. Waits only for a probe that identify() has postponed."""
         while True:
             data: bytes | None = self._held
             if data:
@@ -232,6 +247,11 @@ class Connection:
 
     def _begin(self, data: bytes, rest: bytes) -> ResponseHead:
         head = parse_response(data, self._method)
+        if self._identity is not None:
+            if REFUSED in head.headers:
+                raise self._identity.refusal(head.headers[REFUSED])
+            if not self._is_identified:
+                self._is_identified = self._identity.check_after_response()
         if head.status < _FINAL:
             if head.status == HTTPStatus.SWITCHING_PROTOCOLS and not self._may_change_over:
                 raise BadResponse(f"{self._peer}: switches protocols, unasked")
@@ -339,6 +359,7 @@ class Connection:
         if (
             not self._is_closed
             and self._keeps_alive
+            and self._is_identified
             and self._unsent == 0
             and reader is not None
             and reader.is_done

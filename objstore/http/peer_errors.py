@@ -15,6 +15,10 @@ class ConnectTimedOut(ConnectFailed):
     """No connection in time: nobody has said no."""
 
 
+class WrongServer(ConnectFailed):
+    """The server at the address is of another cluster or another place, so the intended one was not reached."""
+
+
 class PeerTimedOut(PeerError):
     """The peer let a deadline pass in the middle of an exchange."""
 

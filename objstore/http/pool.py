@@ -5,16 +5,21 @@ from __future__ import annotations
 import weakref
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import ClassVar
 
 from objstore.http.connecting import connected
 from objstore.http.peer_connection import Address, Connection
+from objstore.http.peer_identity import Peer, ProbeResponse, current_identity
+from objstore.http.status import HTTPStatus
 from objstore.http.stream import PeerStream
 from objstore.http.times_line import TimesCall, TimesLines
 from objstore.runtime.green import monotonic
+from objstore.runtime.listen import shown
 
 Dial = Callable[[str, int, float], PeerStream]
 """(host, port, timeout_s) -> a new connection. Raises ConnectFailed."""
+_PROBE_BYTES_MAX = 1 << 16
 
 
 class ConnectionPool:
@@ -24,12 +29,15 @@ class ConnectionPool:
 
     def __init__(self, idle_per_address: int = 32, idle_s: float = 45.0, dial: Dial | None = None) -> None:
         """idle_s: less than the servers' keep-alive timeout, so that the pool lets go first; more than lies between
-        two passes of a replicator. dial: instead of plain TCP to the address (http/dial.py)."""
+        two passes of a replicator. dial: instead of plain TCP to the address (http/dial.py), for services
+        outside the cluster. Any other pool takes the current cluster identity (http/peer_identity.py)."""
         self._all.add(self)
         self._dial = dial
         self._idle_per_address = idle_per_address
         self._idle_s = idle_s
         self._idle: dict[Address, deque[_Parked]] = {}
+        self._identity = current_identity() if dial is None else None
+        self._peers: dict[Address, Peer] = {}
         self._times = TimesLines(self.connect_new)
 
     def connect(self, host: str, port: int, timeout_s: float) -> Connection:
@@ -38,13 +46,36 @@ class ConnectionPool:
         while parked:
             stream = parked.pop().take()
             if stream is not None:
-                return Connection(self, (host, port), stream, is_reused=True)
+                return Connection(self, (host, port), stream, is_reused=True, peer=self._peers.get((host, port)))
         return self.connect_new(host, port, timeout_s)
 
     def connect_new(self, host: str, port: int, timeout_s: float) -> Connection:
         """A new connection, whatever is idle. Raises ConnectFailed."""
         stream = (self._dial or connected)(host, port, timeout_s)
-        return Connection(self, (host, port), stream, is_reused=False)
+        connection = Connection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
+        try:
+            connection.identify()
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _peer(self, address: Address) -> Peer | None:
+        if self._identity is not None and address not in self._peers:
+            self._peers[address] = Peer(self._identity, address, lambda wait_s: partial(self._probe, address, wait_s))
+        return self._peers.get(address)
+
+    def _probe(self, address: Address, timeout_s: float, method: str, path: str) -> ProbeResponse:
+        """One request on a connection of its own, so that a timeout does not spoil the caller's connection."""
+        connection = Connection(self, address, connected(*address, timeout_s), is_reused=False)
+        try:
+            headers = [("Host", shown(address)), ("Content-Length", "0"), self._peers[address].header]
+            connection.send_request(method, path, headers, timeout_s=timeout_s)
+            head = connection.read_head(timeout_s)
+            body = connection.read_all(_PROBE_BYTES_MAX, timeout_s) if head.status >= HTTPStatus.OK else b""
+            return ProbeResponse(head.status, head.headers, body)
+        finally:
+            connection.close()
 
     def times_call(self, host: str, port: int, timeout_s: float) -> TimesCall | None:
         """For one request of TIMES, on a connection that all of them share; None where it is to go by one of its own.

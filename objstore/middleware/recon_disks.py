@@ -6,6 +6,7 @@ import os
 import re
 from pathlib import Path
 
+from objstore.runtime.drive_guards import guard_of
 from objstore.storage.quarantine import quarantined
 
 _OBJECTS = re.compile(r"objects(?:-(\d+))?\Z")
@@ -17,14 +18,16 @@ class Disks:
     def __init__(self, root: Path, mount_check: bool) -> None:
         self._root = root
         self._mount_check = mount_check
+        self._guard = guard_of(root)
 
     def names(self) -> list[str]:
-        """Every entry of the root, usable or not, sorted. Raises OSError."""
-        return sorted(os.listdir(self._root))
+        """Every drive under the root, usable or not, sorted. Raises OSError."""
+        return sorted(filter(self._guard.is_drive, os.listdir(self._root)))
 
     def is_mounted(self, name: str) -> bool:
+        """False also if the drive that is mounted there belongs elsewhere."""
         path = self._root / name
-        return os.path.ismount(path) if self._mount_check else path.is_dir()
+        return (os.path.ismount(path) if self._mount_check else path.is_dir()) and not self._guard.problem(name)
 
     def unmounted(self) -> list[dict[str, object]]:
         return [{"device": name, "mounted": False} for name in self.names() if not self.is_mounted(name)]

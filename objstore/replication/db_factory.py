@@ -22,6 +22,7 @@ from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.netinfo import local_addresses
 from objstore.runtime.votes import Votes
+from objstore.wire.identity import cluster_id
 
 S = TypeVar("S", AccountReplicatorSettings, ContainerReplicatorSettings)
 
@@ -47,7 +48,7 @@ def make_replicator(
         port=port,
         sender=Sender(
             peers,
-            Files(peers, _rsync(settings)),
+            Files(peers, _rsync(settings, cluster_id(cluster.secrets))),
             cluster.policies,
             surroundings.clock,
             Limits(settings.per_diff, settings.max_diffs, growth_max=8),
@@ -61,7 +62,7 @@ def make_replicator(
     )
 
 
-def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings) -> Rsync | None:
+def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings, cluster: str) -> Rsync | None:
     if not settings.rsync_module or not is_installed():
         return None
     return Rsync(
@@ -69,4 +70,5 @@ def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings) ->
         settings.rsync_io_timeout,
         max(1, round(settings.conn_timeout)),
         settings.rsync_compress,
+        cluster,
     )

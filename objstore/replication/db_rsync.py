@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from dataclasses import dataclass
 
-from objstore.replication.rsync_module import PROGRAM, module_of
+from objstore.replication.rsync_module import PROGRAM, cluster_options, module_of
 from objstore.ring.model import Node
 
 _ERROR_BYTES_MAX = 500
@@ -19,17 +19,19 @@ _GRACE_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Rsync:
-    """module: a template (rsync_module.py). Seconds are whole, as rsync takes them. is_compressed: between regions."""
+    """module: a template (rsync_module.py). Seconds are whole, as rsync takes them. is_compressed: between regions.
+    cluster: the sender's cluster ID."""
 
     module: str
     timeout_s: int = 60
     connect_timeout_s: int = 3
     is_compressed: bool = False
+    cluster: str = ""
 
     def command(self, source: str, node: Node, name: str, *, is_far: bool = False) -> list[str]:
         """is_far: in another region. Raises ValueError for a node whose module could not be one."""
         options = ["--quiet", "--no-motd", f"--timeout={self.timeout_s}", f"--contimeout={self.connect_timeout_s}"]
-        options += ["--whole-file", "--times"]
+        options += ["--whole-file", "--times", *cluster_options(self.cluster)]
         if self.is_compressed and is_far:
             options.append("--compress")
         return [PROGRAM, *options, "--", source, f"{module_of(self.module, node)}/{node.name}/tmp/{name}"]

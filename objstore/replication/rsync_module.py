@@ -13,6 +13,11 @@ import shutil
 from objstore.ring.model import Node
 
 PROGRAM = "rsync"
+CLUSTER_OPTION = "--suffix=.objstore-"
+"""Carries the sender's cluster ID to the daemon's check (cluster/rsyncd.py). rsync has no option for such a purpose;
+this one reaches the daemon and has no effect without --backup, so daemons without the check accept it too."""
+REFUSAL = "objstore refuses this transfer: "
+"""Precedes the reason when that check fails."""
 _MODULE = re.compile(r"(?:rsync://[^\s/]+/[^\s]+|[^\s:/-][^\s/]*::[^\s]+|\[[0-9a-fA-F:]+\]::[^\s]+)\Z")
 _FIELDS = ("ip", "port", "replication_ip", "replication_port", "region", "zone", "device", "meta")
 
@@ -45,6 +50,11 @@ def checked_module(template: str) -> str:
     if _MODULE.match(sample) is None:
         raise ValueError("it is neither HOST::MODULE nor rsync://HOST:PORT/MODULE")
     return template
+
+
+def cluster_options(cluster: str) -> list[str]:
+    """The options of rsync that name the sender's cluster ID; none for ""."""
+    return [f"{CLUSTER_OPTION}{cluster}"] if cluster else []
 
 
 def is_installed() -> bool:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from objstore.core.policy import policy_directory
-from objstore.replication.rsync_module import PROGRAM, module_of
+from objstore.replication.rsync_module import PROGRAM, REFUSAL, cluster_options, module_of
 from objstore.ring.model import Node
 from objstore.runtime.devices import is_safe_name
 from objstore.storage.hashes import is_suffix
@@ -46,13 +46,14 @@ class Pushed:
 @dataclass(frozen=True, slots=True)
 class RsyncPush:
     """module: a template (rsync_module.py). timeout_s: of a whole push; io_timeout_s: of silence. bandwidth_kb_s: 0 is
-    unlimited. is_compressed: between regions."""
+    unlimited. is_compressed: between regions. cluster: the sender's cluster ID."""
 
     module: str
     timeout_s: float = 900.0
     io_timeout_s: int = 30
     bandwidth_kb_s: int = 0
     is_compressed: bool = False
+    cluster: str = ""
 
     def command(
         self, node: Node, policy_index: int, partition: str, suffixes: Sequence[str], *, is_far: bool = False
@@ -63,6 +64,7 @@ class RsyncPush:
         options = ["--recursive", "--whole-file", "--human-readable", "--xattrs", "--itemize-changes"]
         options += ["--ignore-existing", f"--timeout={self.io_timeout_s}", f"--contimeout={self.io_timeout_s}"]
         options += [f"--bwlimit={self.bandwidth_kb_s}", f"--exclude={TEMPORARY_PATTERN}"]
+        options += cluster_options(self.cluster)
         if self.is_compressed and is_far:
             options.append("--compress")
         directory = policy_directory("objects", policy_index)
@@ -90,6 +92,9 @@ class RsyncPush:
         sent = sum(line.startswith("<f") for line in lines)
         if code in (0, _VANISHED):
             return Pushed(sent)
+        if refusal := next((line for line in lines if REFUSAL in line), None):
+            # In-band replication checks the identity again, and works if only the rsync port is in the wrong hands.
+            return Pushed(sent, refusal[:300], has_no_daemon=True)
         said = "; ".join(line for line in lines if line and not line.startswith(("<f", "cd", ".d")))
         is_busy = code in _NO_DAEMON and any(line.startswith(_BUSY) for line in lines)
         return Pushed(sent, f"rsync ended with {code}: {said[:300]}", code in _NO_DAEMON and not is_busy, is_busy)

@@ -2,6 +2,7 @@
 
     server asked         for what                                                module
     any                  what requests of all kinds have in common               request
+                         the cluster and the server that a request is meant for  identity
     object               PUT of an object                                        object_put
                          POST, DELETE                                            object_change
                          GET, HEAD                                               object_read

@@ -108,8 +108,8 @@ def relay_results(tmp_path_factory):
 
 
 def put_taps_into(path: Path, taps: dict[str, Tap]) -> None:
-    """Make a ring name a tap for every device. Its first device stays once more, without any partition: a ring in which
-    no device is one of the servers here would be taken for that of another cluster."""
+    """Make a ring name a tap for every device. Its first device stays once more, renamed and without any partition: a
+    ring in which no device is one of the servers here would be taken for that of another cluster."""
     ring = fileformat.load(path)
     devices = [device for device in ring.devices if device is not None]
     tapped = []
@@ -118,7 +118,7 @@ def put_taps_into(path: Path, taps: dict[str, Tap]) -> None:
         if name not in taps:
             taps[name] = Tap(("127.0.0.1", 0), (device.ip, device.port))
         tapped.append(dataclasses.replace(device, port=taps[name].address[1]))
-    tapped.append(dataclasses.replace(devices[0], id=len(tapped), weight=0.0))
+    tapped.append(dataclasses.replace(devices[0], id=len(tapped), weight=0.0, device="unused"))
     fileformat.save(Ring(ring.header, ring.rows, tapped), path)
 
 

@@ -38,7 +38,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
-from objstore.daemon.share import TAKEOVER_S, Shares, belongs, can_connect
+from objstore.daemon.share import TAKEOVER_S, Shares, belongs
 from objstore.daemon.surroundings import Surroundings
 from objstore.db.misplaced import QUEUE_ACCOUNT
 from objstore.http.internal import InternalClient, ListingFailed
@@ -267,5 +267,5 @@ def factory(surroundings: Surroundings[ContainerReconcilerSettings]) -> Containe
     calls = direct_client()
     policies = ContainerPolicies(calls, lambda: ring.current, cluster.secrets, clock)
     queue = QueueRows(calls, lambda: ring.current, cluster.secrets)
-    shares = Shares(lambda: ring.current, surroundings.address, clock.monotonic, can_connect)
+    shares = Shares(lambda: ring.current, surroundings.address, clock.monotonic)
     return ContainerReconciler(settings, client, queue, policies.of, shares.rank, clock)

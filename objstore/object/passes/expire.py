@@ -22,7 +22,7 @@ from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
 from objstore.daemon.pace import Pace
 from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
-from objstore.daemon.share import TAKEOVER_S, Shares, belongs, can_connect
+from objstore.daemon.share import TAKEOVER_S, Shares, belongs
 from objstore.daemon.surroundings import Surroundings
 from objstore.http.internal import InternalClient, ListingFailed
 from objstore.http.status import HTTPStatus
@@ -301,7 +301,7 @@ def factory(surroundings: Surroundings[ObjectExpirerSettings]) -> ObjectExpirer:
             lambda: clock.now().seconds,
         )
 
-    shares = Shares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic, can_connect)
+    shares = Shares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
     try:
         return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s)
     except ValueError as error:

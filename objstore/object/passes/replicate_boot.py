@@ -25,6 +25,7 @@ from objstore.runtime.netinfo import local_addresses
 from objstore.runtime.votes import Votes
 from objstore.storage.disk import DiskEngine
 from objstore.storage.partitions import PartitionPlaces
+from objstore.wire.identity import cluster_id
 
 _log = logging.getLogger("objstore.object-replicator")
 
@@ -47,7 +48,7 @@ def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectRepli
         calls,
         InBandSender(caller, settings.node_timeout, settings.http_timeout),
         threads,
-        _rsync(settings),
+        _rsync(settings, cluster_id(cluster.secrets)),
         here.region(rings.seen.values()),
         bandwidth_kb_s=settings.rsync_bwlimit,
         clock=surroundings.clock,
@@ -76,7 +77,7 @@ def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectRepli
     )
 
 
-def _rsync(settings: ObjectReplicatorSettings) -> RsyncPush | None:
+def _rsync(settings: ObjectReplicatorSettings, cluster: str) -> RsyncPush | None:
     if settings.sync_method != "rsync":
         return None
     if not is_installed():
@@ -88,4 +89,5 @@ def _rsync(settings: ObjectReplicatorSettings) -> RsyncPush | None:
         settings.rsync_io_timeout,
         settings.rsync_bwlimit,
         settings.rsync_compress,
+        cluster,
     )

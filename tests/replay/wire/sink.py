@@ -20,6 +20,11 @@ class Heard:
     def header(self, name: str, default: str = "") -> str:
         return next((value for each, value in self.headers if each == name), default)
 
+    @property
+    def is_probe(self) -> bool:
+        """Our servers identify the peer behind a new connection in this way. No recording has such a request."""
+        return (self.method, self.path) == ("OPTIONS", "/")
+
 
 class Sink:
     """Listens on a port of its own while entered. `answer`: the status for a request; 201 unless told otherwise."""
@@ -43,8 +48,9 @@ class Sink:
                 headers = tuple((n.lower(), _text(v)) for n, v in self.headers.items())
                 heard = Heard(self.command, self.path, headers, body)
                 with sink._changed:
-                    sink.heard.append(heard)
-                    status = sink.answer(heard)
+                    if not heard.is_probe:
+                        sink.heard.append(heard)
+                    status = 200 if heard.is_probe else sink.answer(heard)
                     sink._changed.notify_all()
                 self.send_response_only(status)
                 if status != 204:

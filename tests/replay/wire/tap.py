@@ -57,7 +57,8 @@ class Tap:
             for stream in self._streams:
                 while (parsed := _parse(bytes(stream.data), is_whole=stream.is_closed)) is not None:
                     heard, used = parsed
-                    found.append(heard)
+                    if not heard.is_probe:
+                        found.append(heard)
                     del stream.data[:used]
             self._streams = [stream for stream in self._streams if not stream.is_closed]
         return found

@@ -1,0 +1,66 @@
+"""Stops a node of a single-machine cluster when it leaves the rings, and starts it when it returns."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from objstore.cluster import removed_nodes
+from objstore.cluster.changes import AddDrives, Change, RemoveNode
+from objstore.cluster.client import is_of_several
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.servers import is_in_rings
+from objstore.core.errors import DomainError
+from objstore.runtime import control
+from objstore.runtime.fs import Fs
+
+_JOURNAL_ENTRY = re.compile(r'did="(node remove|drive add) ([^\s"]+)')
+
+
+class NotReloaded(DomainError):
+    """The rings were changed, but the running processes do not match them yet."""
+
+
+@contextmanager
+def following(directory: ClusterDirectory, change: Change) -> Iterator[None]:
+    """Change the rings inside the block. Raises NotReloaded, OSError."""
+    if is_of_several(directory) or not isinstance(change, RemoveNode | AddDrives):
+        yield
+        return
+    node = change.node.name
+    if isinstance(change, RemoveNode):
+        # Marked first: the mark has no effect while the rings name the node, and a crash cannot lose it afterwards.
+        removed_nodes.mark(directory, node, Fs())
+        yield
+        _reload(directory, node)
+        return
+    yield
+    if removed_nodes.is_marked(directory, node):
+        removed_nodes.unmark(directory, node, Fs())
+        _reload(directory, node)
+
+
+def mark_earlier_removals(directory: ClusterDirectory) -> None:
+    """Mark the nodes that an earlier release removed, which left only an entry in the journal."""
+    if is_of_several(directory):
+        return
+    with suppress(OSError):  # Without a journal, such a node is started as before.
+        journal = directory.log_file("changes", "-").read_text(errors="replace")
+        last_change = {node: change for change, node in _JOURNAL_ENTRY.findall(journal)}
+        for node in directory.node_names():
+            is_unmarked = last_change.get(node) == "node remove" and not removed_nodes.is_marked(directory, node)
+            if is_unmarked and not is_in_rings(directory, node):
+                removed_nodes.mark(directory, node, Fs())
+
+
+def _reload(directory: ClusterDirectory, node: str) -> None:
+    try:
+        reply = control.ask(directory.run, {"do": "reload", "node": node})
+    except control.NotRunning:
+        return
+    if not reply.get("ok"):
+        raise NotReloaded(
+            f"the rings were changed, but the processes of {node} were not: {reply.get('error')}; correct that, then "
+            f"run: objstore reload {directory.root}"
+        )

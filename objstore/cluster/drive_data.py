@@ -1,0 +1,47 @@
+"""Samples the data on a drive to find out whether it was written with a cluster's hash secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from pathlib import Path
+
+from objstore.core.hashing import HashSecrets
+from objstore.db.check import names_in
+from objstore.runtime.fs import Fs
+from objstore.storage import metadata
+
+_FILES_CHECKED = 3
+"""For each kind of data. More than one, so that a stray file does not decide."""
+_DATABASES = ("accounts/*/*/*/*.db", "containers/*/*/*/*.db")
+_OBJECTS = ("objects/*/*/*/*.data", "objects-*/*/*/*/*.data")
+
+
+def sampled(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool]]:
+    """(file, whether its stored name hashes to its path). A file that cannot be read proves nothing and is skipped."""
+    for pattern in (*_DATABASES, *_OBJECTS):
+        for file in islice(drive.glob(pattern), _FILES_CHECKED):
+            try:
+                if pattern in _DATABASES:
+                    yield file, secrets.hash_path(*names_in(file)) == file.stem.partition("_")[0]
+                else:
+                    yield file, secrets.hash_path(*_object_names(file)) == file.parent.name
+            except (OSError, ValueError, metadata.BadMetadata):
+                continue
+
+
+def foreign_file(drive: Path, secrets: HashSecrets) -> Path | None:
+    """A file of another cluster, if the sample has no file of this one: a few stray files do not condemn a drive."""
+    first = None
+    for file, is_ours in sampled(drive, secrets):
+        if is_ours:
+            return None
+        first = first or file
+    return first
+
+
+def _object_names(file: Path) -> tuple[str, str, str]:
+    with file.open("rb") as opened:
+        name = metadata.read(Fs(), opened.fileno(), lambda _: None).name
+    account, container, obj = name.removeprefix("/").split("/", 2)
+    return account, container, obj

@@ -1,0 +1,69 @@
+"""Builds the identity checks of a server or daemon from its settings (decision 28)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from objstore.cluster.drive_data import foreign_file
+from objstore.cluster.servers import ServerFile
+from objstore.config.cluster import Cluster, load_cluster
+from objstore.config.errors import ConfigError
+from objstore.http.peer_identity import ClusterIdentity, calling_as
+from objstore.ring.drive_guard import DriveGuard
+from objstore.ring.places import LivePlaces
+from objstore.runtime.drive_guards import guarding
+from objstore.runtime.fs import Fs
+
+
+def places_of(server: ServerFile) -> LivePlaces:
+    """server: a storage server."""
+    return LivePlaces(server.swift_dir, server.role.removesuffix("-server"), server.address)
+
+
+def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> DriveGuard:
+    """server: a storage server. fs: writes the labels; None only inspects the drives."""
+    return DriveGuard(
+        server.devices,
+        identity_of(cluster).cluster,
+        places_of(server),
+        foreign_file=partial(foreign_file, secrets=cluster.secrets),
+        fs=fs,
+    )
+
+
+def drive_paths(server: ServerFile) -> list[Path]:
+    """The drives that the rings place at a storage server, whether or not they are present. If the rings do not name
+    the server, every folder under its `devices` may be a drive."""
+    names = places_of(server).current.own_names
+    if names:
+        return [server.devices / name for name in sorted(names)]
+    return sorted(path for path in server.devices.glob("*") if path.is_dir())
+
+
+def inspecting_guards(servers: Iterable[ServerFile]) -> list[DriveGuard]:
+    """Guards that only read, for status and doctor. A server whose swift.conf cannot be read has none."""
+    guards = []
+    for server in servers:
+        with suppress(ConfigError):  # The checks of the configuration report this.
+            guards.append(drive_guard(server, load_cluster(server.swift_dir)))
+    return guards
+
+
+def drive_problem(guards: Iterable[DriveGuard], name: str) -> str:
+    """Why one of the servers refuses its drive of that name, as "cause; next step"; "" if none does."""
+    return next((problem for guard in guards if (problem := guard.problem(name))), "")
+
+
+def identity_of(cluster: Cluster) -> ClusterIdentity:
+    return ClusterIdentity.of(cluster.secrets, cluster.swift_dir)
+
+
+@contextmanager
+def storage_identity(server: ServerFile, cluster: Cluster) -> Iterator[DriveGuard]:
+    """Parts built inside the block identify their cluster to peers, and check and label the server's drives."""
+    guard = drive_guard(server, cluster, Fs())
+    with calling_as(identity_of(cluster)), guarding(server.devices, guard):
+        yield guard

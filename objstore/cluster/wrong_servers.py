@@ -1,0 +1,48 @@
+"""Finds, for `objstore status`, addresses in the rings at which the wrong server responds (http/peer_identity.py)."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Collection, Sequence
+from functools import partial
+
+from objstore.cluster.channel import ChannelError, answer_on
+from objstore.http.head import HeadError, head_bytes
+from objstore.http.peer_errors import PeerError
+from objstore.http.peer_identity import ClusterIdentity, ProbeResponse
+from objstore.runtime.at_once import within
+from objstore.runtime.listen import Address, shown
+
+_AT_ONCE = 32
+_RESPONSE_BYTES_MAX = 1 << 16
+
+
+def wrong_servers(identity: ClusterIdentity, addresses: Collection[Address], timeout_s: float) -> dict[Address, str]:
+    """The reason for each address. Blocks for timeout_s at most; a server that does not respond is left out."""
+    ordered, deadline_s = sorted(addresses), time.monotonic() + timeout_s
+    found: dict[Address, str] = {}
+
+    def visit(group: Sequence[Address]) -> None:
+        for address in group:
+            try:
+                reason = identity.probe(partial(_send, identity, address, deadline_s))
+            except PeerError:
+                continue
+            if reason:
+                found[address] = reason
+
+    starts = range(min(_AT_ONCE, len(ordered)))
+    within({start: partial(visit, ordered[start::_AT_ONCE]) for start in starts}, timeout_s)
+    return dict(sorted(found.copy().items()))
+
+
+def _send(identity: ClusterIdentity, address: Address, deadline_s: float, method: str, path: str) -> ProbeResponse:
+    headers = [("Host", shown(address)), ("Connection", "close"), ("Content-Length", "0"), identity.header(address)]
+    try:
+        with socket.create_connection(address, max(0.001, deadline_s - time.monotonic())) as sock:
+            sock.sendall(head_bytes(f"{method} {path} HTTP/1.1", headers))
+            answer = answer_on(sock, shown(address), deadline_s, _RESPONSE_BYTES_MAX)
+    except (OSError, ChannelError, HeadError) as error:
+        raise PeerError(str(error)) from None
+    return ProbeResponse(answer.status, answer.headers, answer.body)

@@ -1,0 +1,50 @@
+"""The cluster identity that accompanies every request between servers, and its refusal. Pure.
+
+    X-Backend-Objstore-Target: 3f9c0a1b7d2e4c58 10.0.0.2:6200     the caller's cluster ID, and the address it dialled
+
+A server of another cluster, or one that the rings place at another address, refuses the request:
+
+    507  X-Backend-Objstore-Refused: <reason>
+
+The status is 507 because callers of every release, and Swift, respond to it by using another replica. The right server
+confirms its identity in its response to `OPTIONS /`:
+
+    200  X-Backend-Objstore-Cluster: 3f9c0a1b7d2e4c58
+
+Swift and earlier releases neither send nor check these headers. See doc/decisions/0028-cluster-and-drive-identity.md.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from functools import lru_cache
+
+from objstore.core.hashing import HashSecrets
+
+TARGET = "X-Backend-Objstore-Target"
+REFUSED = "x-backend-objstore-refused"
+CLUSTER = "x-backend-objstore-cluster"
+
+_ID_BYTES = 8
+_ITERATIONS = 10_000
+"""A few milliseconds, once per process. The cost slows down anyone who tests guessed secrets against an ID."""
+
+
+@lru_cache(maxsize=16)
+def cluster_id(secrets: HashSecrets) -> str:
+    """16 hex digits, derived one-way from the hash path secrets, which all nodes share and which never change.
+
+    Drive labels store the result, so the derivation must stay the same in every release."""
+    material = b"%d:%s%s" % (len(secrets.prefix), secrets.prefix, secrets.suffix)
+    return hashlib.pbkdf2_hmac("sha256", material, b"objstore cluster id", _ITERATIONS, _ID_BYTES).hex()
+
+
+def target_header(cluster: str, address: str) -> tuple[str, str]:
+    """address: host:port, as the ring has it."""
+    return TARGET, f"{cluster} {address}"
+
+
+def parse_target(value: str) -> tuple[str, str]:
+    """(cluster ID, address). Fields that a later release may append are ignored."""
+    cluster, _, rest = value.partition(" ")
+    return cluster, rest.partition(" ")[0]

@@ -1,0 +1,43 @@
+"""A second cluster that takes the ports of a stopped node, and what tests of identity look at."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from objstore.cluster.servers import glance
+from objstore.runtime.listen import is_free
+from tests.support.cluster import Cluster, objstore, until
+
+
+def address_of(cluster: Cluster, node: str, kind: str = "object") -> tuple[str, int]:
+    (found,) = [
+        each.address for each in glance(cluster.directory) if (each.node, each.role) == (node, f"{kind}-server")
+    ]
+    return found
+
+
+def neighbour(directory: Path, first: Cluster, node: str, **options) -> Cluster:
+    """A cluster of one node that listens on the ports of `node`, which must be stopped."""
+    ip, port = address_of(first, node)
+    until(lambda: all(is_free((ip, port + offset)) for offset in range(3)), "the ports are free")
+    return Cluster(directory, nodes=1, replicas=1, options=["--node-port", str(port)], **options)
+
+
+def stored(drive: Path) -> list[Path]:
+    """The objects and databases on a drive."""
+    return sorted(path for pattern in ("*.data", "*.ts", "*.db") for path in drive.rglob(pattern))
+
+
+def reasons(cluster: Cluster, what: str = "") -> list[dict[str, str]]:
+    """The reasons that `objstore status` gives, or those of one kind."""
+    found = json.loads(objstore("status", cluster.directory.root, "--json")[1])["reasons"]
+    return [reason for reason in found if what in ("", reason["what"])]
+
+
+def swap(one: Path, other: Path) -> None:
+    """Each drive takes the other's place."""
+    aside = one.with_name(f"{one.name}.aside")
+    one.rename(aside)
+    other.rename(one)
+    aside.rename(other)
