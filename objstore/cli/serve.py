@@ -12,7 +12,9 @@ from functools import partial
 from pathlib import Path
 
 from objstore.cli.assembly import build
+from objstore.cli.identity import server_identity
 from objstore.cli.watchdog import spawn_watchdog
+from objstore.cluster.identity import drive_paths
 from objstore.cluster.peer_gate import gate_of
 from objstore.cluster.servers import RECON_KEY, ServerFile
 from objstore.config.cluster import load_cluster
@@ -78,8 +80,9 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
     green.patch_sockets()
     counts = request_counts.begin(server.role, server.node)
     try:
-        app, notes = build(server.ini, server.role)
-        app = with_metrics(app, server, counts)
+        with server_identity(server) as with_gate:
+            app, notes = build(server.ini, server.role)
+            app = with_metrics(with_gate(app), server, counts)
         tls = tls_context(server)
         limits = load_cluster(server.swift_dir).limits
     except ConfigError as error:
@@ -245,7 +248,5 @@ def _head_limits(usual: HeadLimits, limits: Limits) -> HeadLimits:
 
 
 def _devices(server: ServerFile) -> str:
-    """The devices of a storage server, for status: names of the directories under its `devices`."""
-    if server.role in FOR_PEOPLE or not server.devices.is_dir():
-        return ""
-    return ",".join(sorted(entry.name for entry in server.devices.iterdir() if entry.is_dir()))
+    """The names of a storage server's drives, for status."""
+    return "" if server.role in FOR_PEOPLE else ",".join(path.name for path in drive_paths(server))

@@ -27,11 +27,14 @@ from objstore.http.response import HTML
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Found
 from objstore.peers.recent_answers import RecentAnswers
+from objstore.ring.drive_guard import DriveGuard
 from objstore.ring.model import Node
+from objstore.ring.places import LivePlaces
 from objstore.runtime.cached_fs import CachedFs
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.devices import Devices
+from objstore.runtime.drive_guards import guarding
 from objstore.runtime.listen import Address
 from objstore.runtime.netinfo import local_addresses
 from objstore.runtime.votes import Votes
@@ -39,6 +42,7 @@ from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ET
 from objstore.storage.layout import DeviceLayout, ObjectAddress
 from objstore.storage.reader import DamagedObject, OtherName, open_object
 from objstore.storage.resolve import resolve
+from objstore.wire.identity import cluster_id
 from objstore.wire.object_read import CHANGED, WRITTEN, date
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.times import TIMES
@@ -79,7 +83,9 @@ class LocalObjects:
                 settings, _ = ServerSettings.from_pairs(read_ini(file).pairs(DEFAULT))
             except ConfigError:
                 continue  # That server says so.
-            here = Drives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
+            places = LivePlaces(swift_dir, "object", (settings.bind_ip, settings.bind_port or ROLE_PORTS[_SERVER]))
+            with guarding(settings.devices, DriveGuard(settings.devices, cluster_id(secrets), places)):
+                here = Drives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
             for ip in local_addresses(settings.bind_ip):
                 drives[ip, settings.bind_port or ROLE_PORTS[_SERVER]] = here
         return cls(drives, secrets) if drives and CachedFs.is_possible() else None

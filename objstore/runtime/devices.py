@@ -16,6 +16,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage
+from objstore.runtime.drive_guards import guard_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +67,7 @@ class Devices:
             # As `up` writes it, from the ini file's place. The kernel would go up and down again in every system call.
             self._root = os.path.realpath(self._root)
         self._mount_check = mount_check
+        self._guard = guard_of(self._root)
         self._monotonic = monotonic
         self._mounted: dict[str, _Mounted] = {}
 
@@ -84,6 +86,8 @@ class Devices:
                 raise DeviceUnavailable(device, f"not mounted under {self._root}")
         elif not os.access(f"{path}/", os.F_OK):  # As os.path.isdir, without making a stat_result for every request.
             raise DeviceUnavailable(device, f"no such directory under {self._root}")
+        if problem := self._guard.problem(device):
+            raise DeviceUnavailable(device, problem)
         return path
 
     def _is_mounted(self, path: str) -> bool:
@@ -106,7 +110,7 @@ class Devices:
     def names(self) -> list[str]:
         """Names of the usable devices, sorted; those that path() would refuse are left out."""
         usable = []
-        for name in sorted(os.listdir(self._root)):
+        for name in self.all_names():
             try:
                 self.path(name)
             except DeviceUnavailable:
@@ -117,7 +121,8 @@ class Devices:
     def all_names(self) -> list[str]:
         """Names of all directories that may be devices, sorted, usable or not (see path()). Raises OSError."""
         with os.scandir(self._root) as entries:
-            return sorted(entry.name for entry in entries if is_safe_name(entry.name) and _may_be_directory(entry))
+            found = [entry.name for entry in entries if is_safe_name(entry.name) and _may_be_directory(entry)]
+        return sorted(filter(self._guard.is_drive, found))
 
     @staticmethod
     def check_reserve(device_path: str, incoming_bytes: int, reserve: Reserve) -> None:

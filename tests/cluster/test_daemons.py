@@ -234,8 +234,9 @@ def three_disks(cluster):
     cluster.init()
     cluster.configure("object-updater", "updater_workers", 2, kind="object")
     cluster.configure("object-updater", "interval", 0, kind="object")
-    for name in ("d1", "d2", "d3"):
-        (cluster.directory.nodes / "n1" / name).mkdir(parents=True, exist_ok=True)
+    for name in ("d2", "d3"):
+        code, _, error = objstore("drive", "add", cluster.directory.root, "n1", name, "--yes")
+        assert code == 0, error
     return cluster
 
 

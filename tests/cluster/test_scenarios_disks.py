@@ -72,7 +72,7 @@ def test_a_disk_comes_back_as_it_was_before_much_was_deleted(scene, cluster):
 
 @pytest.mark.long
 def test_the_disks_of_two_nodes_are_swapped(scene, cluster):
-    """Most of what lies on them is on the wrong node, and goes home."""
+    """The operator keeps them there by removing their labels. Replication moves their data to the right nodes."""
     fill(scene, "swapped", 12)
     scene.heal()
     first, second = (cluster.device_path(node) for node in ("n2", "n4"))
@@ -81,6 +81,8 @@ def test_the_disks_of_two_nodes_are_swapped(scene, cluster):
     first.rename(first.with_name("aside"))
     second.rename(first)
     first.with_name("aside").rename(second)
+    for drive in (first, second):
+        shutil.rmtree(drive / "identity")
     for node in ("n2", "n4"):
         cluster.start_node(node)
     scene.heal()
