@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.identity import drive_paths
 from objstore.cluster.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
 from objstore.cluster.servers import RECON_KEY, glance
 from objstore.config.errors import ConfigError
@@ -59,7 +60,7 @@ class Settlement:
             cache = server.ini.pairs(DEFAULT).get(RECON_KEY, str(self.directory.cache(self.node)))
             found = recon.read(recon.recon_file(Path(cache), recon.DAEMONS))
             jobs = clean_jobs(found, f"{kind}-replicator", since_s, now_s)
-            if jobs is None or (not jobs and _has_partitions(server.devices, kind)):
+            if jobs is None or (not jobs and _has_partitions(drive_paths(server), kind)):
                 return False
         return True
 
@@ -100,7 +101,7 @@ def _number(entry: Mapping[str, Any], name: str) -> float | None:
     return value if isinstance(value, int | float) and not isinstance(value, bool) else None
 
 
-def _has_partitions(devices: Path, kind: str) -> bool:
+def _has_partitions(drives: list[Path], kind: str) -> bool:
     """Whether there is anything on any disk. A replicator that does not find itself in the rings has no job either."""
-    patterns = (f"*/{kind}s/[0-9]*", f"*/{kind}s-*/[0-9]*")
-    return any(True for pattern in patterns for _ in devices.glob(pattern))
+    patterns = (f"{kind}s/[0-9]*", f"{kind}s-*/[0-9]*")
+    return any(True for drive in drives for pattern in patterns for _ in drive.glob(pattern))

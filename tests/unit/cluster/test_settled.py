@@ -97,6 +97,11 @@ def test_a_replicator_that_found_nothing_where_something_is_has_not_found_itself
     assert settled(directory, 16) > 0
 
 
+def test_partitions_in_a_folder_beside_the_drives_do_not_hold_up_a_step(directory):
+    (directory.root.parent / "m1" / "backup" / "accounts" / "7").mkdir(parents=True)
+    assert settled(directory, 16) > 0
+
+
 def test_servers_that_read_rings_elsewhere_are_no_evidence(directory, tmp_path):
     path = directory.server_conf("n1", "container")
     before = path.read_text()
