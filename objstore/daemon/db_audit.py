@@ -103,7 +103,7 @@ class DatabaseAuditor:
     def _audit(self, database: Database) -> Counts:
         location = database.location
         database.read(self._check_stat)  # Merges what is pending, too, and brings old tables up to date.
-        for path in location.files():
+        for path in database.files():
             found = self._looked_over(path, location)
             if found.damage:
                 return self._mend(database, path, found.damage)
@@ -125,9 +125,9 @@ class DatabaseAuditor:
 
     def _mend(self, database: Database, path: str, damage: str) -> Counts:
         """A damaged index is made anew of its rows; any other damage takes the database out of service."""
-        if path == database.location.current():
+        if path == database.current():
             # An open handle may remember pages as they were: what counts is what is on the disk.
-            self.databases.handles.forget(path)
+            database.look(self.databases.handles.forget, path)
             left = database.write(lambda connection: reindex(connection, self.databases.kind))
             if not left:
                 self.logger.error("path=%r reason=%r: damaged index made anew", path, damage)
@@ -145,7 +145,7 @@ class DatabaseAuditor:
                 recount(connection, datadir)
             return reason
 
-        if path != database.location.current():
+        if path != database.current():
             return {FAILURES: 1}
         if database.write(change):
             self.logger.error("path=%r reason=%r: wrong counts made right", path, reason)

@@ -15,6 +15,7 @@ import functools
 import hashlib
 import os
 import sqlite3
+import threading
 import weakref
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
@@ -178,6 +179,9 @@ class Handle:
         # Not at exit: a thread on a broken disk may be using it, and close() would wait for that thread.
         weakref.finalize(self, self.connection.close).atexit = False
 
+    def close(self) -> None:
+        self.connection.close()
+
     def is_current(self) -> bool:
         """Whether the path still names this very file."""
         try:
@@ -192,48 +196,55 @@ def identity_of(path: str) -> tuple[int, int]:
 
 
 class Handles:
-    """Idle handles; the least recently used go first. Only the hub's thread takes and gives back."""
+    """Idle handles; the least recently used go first. Any thread may take and give back.
 
-    def __init__(self, limit: int = IDLE_CONNECTIONS) -> None:
+    evict: gets a handle that is one too many, in place of closing it: it may be on another drive than the caller's.
+    """
+
+    def __init__(self, limit: int = IDLE_CONNECTIONS, evict: Callable[[Handle], None] = Handle.close) -> None:
         self._limit = limit
+        self._evict = evict
+        self._lock = threading.Lock()  # Never held during a system call.
         self._idle: OrderedDict[str, list[Handle]] = OrderedDict()
         self._count = 0
 
     def take(self, path: str) -> Handle:
         """A handle nobody else uses. Raises FileNotFoundError, sqlite3.Error."""
         identity = identity_of(path)
-        idle = self._idle.get(path)
-        while idle:
-            handle = idle.pop()
-            self._count -= 1
-            if not idle:
-                del self._idle[path]
+        while (handle := self._pop(path)) is not None:
             if handle.identity == identity:
                 return handle
-            handle.connection.close()
+            handle.close()
         return Handle(path, connect(path), identity)
 
     def give(self, handle: Handle) -> None:
         """Keep a handle for the next one who needs it."""
-        self._idle.setdefault(handle.path, []).append(handle)
-        self._idle.move_to_end(handle.path)
-        self._count += 1
-        while self._count > self._limit:
-            path, oldest = next(iter(self._idle.items()))
-            oldest.pop(0).connection.close()
-            self._count -= 1
-            if not oldest:
-                del self._idle[path]
+        with self._lock:
+            self._idle.setdefault(handle.path, []).append(handle)
+            self._idle.move_to_end(handle.path)
+            self._count += 1
+            oldest_path = next(iter(self._idle)) if self._count > self._limit else None
+        if oldest_path is not None and (oldest := self._pop(oldest_path, 0)) is not None:
+            self._evict(oldest)
 
     def forget(self, path: str) -> None:
         """Close what is idle for a path."""
-        for handle in self._idle.pop(path, []):
-            self._count -= 1
-            handle.connection.close()
+        while (handle := self._pop(path)) is not None:
+            handle.close()
 
     def close(self) -> None:
         for path in list(self._idle):
             self.forget(path)
+
+    def _pop(self, path: str, index: int = -1) -> Handle | None:
+        with self._lock:
+            idle = self._idle.get(path)
+            if idle is None:
+                return None
+            if len(idle) == 1:
+                del self._idle[path]
+            self._count -= 1
+            return idle.pop(index)
 
 
 def _code(error: sqlite3.Error) -> int:

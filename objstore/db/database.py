@@ -4,13 +4,15 @@ Account and container brokers stand on this. The rules it keeps:
 
 - A change runs in a native thread of its device, under SQLite's lock, and first merges what is pending, in the same
   transaction. It has returned only when the commit is durable.
-- Rows are appended to the pending file (tail.py) in groups (appends.py), one fdatasync a group, from the hub where the
-  device is quick. That takes flock on the directory's `.lock`, which a change has only while it reads the pending file,
+- Rows are appended to the pending file (tail.py) in groups (appends.py), one fdatasync a group, as short work of
+  the drive. That takes flock on the directory's `.lock`, which a change has only while it reads the pending file,
   and again while it takes out what is committed: a row never waits for a merge, however long.
 - Who needs both locks takes SQLite's first. Replacing or removing the file needs both (locked()).
-- A read runs in place, on a handle that is kept open. It merges pending rows first. Where somebody holds a lock it
+- A read is short work, on a handle that is kept open. It merges pending rows first. Where somebody holds a lock it
   waits a tenth of a second and then reads what is committed: stale reads are legal.
 - A database that SQLite or the stat row shows to be broken is quarantined at once, and Corrupt is raised.
+- The hub only queues and waits: every system call runs in a thread of the drive (runtime/device_threads.py), and every
+  method raises DeviceUnavailable while the drive is out of service.
 """
 
 from __future__ import annotations
@@ -19,10 +21,12 @@ import logging
 import os
 import sqlite3
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
-from typing import TypeVar
+from functools import partial
+from typing import ParamSpec, TypeVar
 
-from objstore.core.errors import Corrupt, InsufficientStorage, LockTimeout, NotFound
+from objstore.core.errors import Corrupt, DeviceUnavailable, InsufficientStorage, LockTimeout, NotFound
 from objstore.db import pending
 from objstore.db.appends import AppendGroups
 from objstore.db.connection import (
@@ -33,6 +37,7 @@ from objstore.db.connection import (
     Handle,
     Handles,
     connect,
+    is_busy,
     is_corrupt,
     is_missing,
     is_unfit,
@@ -40,7 +45,7 @@ from objstore.db.connection import (
     patiently,
 )
 from objstore.db.kind import Kind
-from objstore.db.location import Location
+from objstore.db.location import Location, device_path_of
 from objstore.db.quarantine import quarantine
 from objstore.db.tail import Tail, Tails
 from objstore.runtime import green
@@ -50,6 +55,7 @@ from objstore.runtime.fs import Fs
 from objstore.runtime.gates import Gates
 from objstore.runtime.green_fs import GreenFs
 
+P = ParamSpec("P")
 T = TypeVar("T")
 
 LOCK_TIMEOUT_S = 10.0
@@ -72,6 +78,13 @@ class MissingStat(Exception):
     """The one row that says what a database is, is not there. Raised by readers; Database turns it into Corrupt."""
 
 
+class _NeedsWrite(Exception):
+    """A read has found pending rows, or tables of an older release (is_old)."""
+
+    def __init__(self, *, is_old: bool) -> None:
+        self.is_old = is_old
+
+
 class Databases:
     """What the databases of one kind share in a process: threads, idle handles, groups of rows. Made after the fork."""
 
@@ -82,8 +95,9 @@ class Databases:
         self.kind = kind
         self.logger = logger
         self.fs = fs or GreenFs()
-        self.handles = Handles(idle_connections)
-        self.tails = Tails()
+        self._evicted: deque[Handle] = deque()
+        self.handles = Handles(idle_connections, self._evicted.append)
+        self.tails = Tails(evict=lambda tail: self.threads.release_later(tail.device_path, tail.close))
         self.appends: AppendGroups[Database] = AppendGroups(_append)
         self.threads = DeviceThreads(THREADS_PER_DEVICE)
         self.writers = Gates()
@@ -101,6 +115,12 @@ class Databases:
             location = Location(device_path, self.kind.datadir, partition, hash_hex)
             database = self._known[key] = Database(self, location)
         return database
+
+    def close_evicted(self) -> None:
+        """Close the handles that were one too many, each in a thread of its own drive."""
+        while self._evicted:
+            handle = self._evicted.popleft()
+            self.threads.release_later(device_path_of(handle.path), handle.close)
 
 
 class Database:
@@ -120,24 +140,41 @@ class Database:
 
     @property
     def exists(self) -> bool:
-        return self.location.current() is not None
+        return bool(self.files())
+
+    def files(self) -> list[str]:
+        """Location.files(), from the hub."""
+        return self.look(self.location.files)
+
+    def current(self) -> str | None:
+        """Location.current(), from the hub."""
+        return self.look(self.location.current)
+
+    def look(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call a function that only reads from the database's drive, in one of its threads."""
+        with disk_errors(self.location.device):
+            return self.shared.threads.read_short(self.location.device_path, function, *args, **kwargs)
 
     def read(self, function: Callable[[sqlite3.Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
-        """What function finds in the current file (or the one at `path`). It may run again where the file was locked.
+        """What function finds in the current file (or the one at `path`). It runs in a native thread, and may run again
+        where the file was locked.
 
         fresh: merge pending rows first. Raises NotFound, Corrupt, LockTimeout, InsufficientStorage.
         """
-        with disk_errors(self.location.device):
-            if fresh and pending.size(self.location.pending_path):
+        may_be_old = True
+        while True:
+            try:
+                return self._patiently(partial(self._read, function, path, fresh, may_be_old), self.look)
+            except _NeedsWrite as needed:
+                is_old = needed.is_old
+            finally:
+                self.shared.close_evicted()
+            if is_old:
+                may_be_old = False
+                self.write(lambda connection: None)
+            else:
+                fresh = False
                 self._merge_for_reader()
-            handle = self._take(path)
-        try:
-            value = patiently(lambda: function(handle.connection), green.sleep)
-        except BaseException as error:
-            self._drop(handle)
-            raise self._judged(error, handle.path) from error
-        self.shared.handles.give(handle)
-        return value
 
     def write(self, function: Callable[[sqlite3.Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
         """Merge what is pending and run function, in one durable transaction. It runs in a native thread: it must not
@@ -153,6 +190,7 @@ class Database:
                 self._drop(handle)
                 raise self._judged(error, handle.path) from error
             shared.handles.give(handle)
+            shared.close_evicted()
             if waiting:
                 self._forget(waiting)
         if skipped:
@@ -169,7 +207,7 @@ class Database:
 
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merge what is pending."""
-        if pending.size(self.location.pending_path):
+        if self.look(pending.size, self.location.pending_path):
             self.write(lambda connection: None, timeout_s=timeout_s)
 
     def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:
@@ -201,53 +239,44 @@ class Database:
             finally:
                 if handle is not None:
                     self._drop(handle)
-                for path in location.files():
-                    shared.handles.forget(path)
+                shared.threads.release(location.device_path, self._forget_handles)
 
         with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
             return self._giving_way(try_once, timeout_s)
 
     def quarantine(self, path: str, reason: str) -> Corrupt:
         """Take the database out of service. Returns the error to raise."""
-        self.shared.handles.forget(path)
-        moved = quarantine(self.shared.fs, self.location)
-        self.location.note_change()
+
+        def move() -> str | None:
+            self.shared.handles.forget(path)
+            moved = quarantine(self.shared.fs, self.location)
+            self.location.note_change()
+            return moved
+
+        with disk_errors(self.location.device):
+            moved = self.shared.threads.run_short(self.location.device_path, move)
         self.shared.logger.error("path=%r quarantined=%r reason=%r: broken database", path, moved, reason)
         return Corrupt(path, reason)
 
     # Below: run in the hub's thread
 
-    def _take(self, path: str | None) -> Handle:
-        """A handle whose tables are those of this release; the first use of an older database migrates it."""
-        handle = self._open(path)
-        if handle.is_checked:
-            return handle
+    def _patiently(
+        self,
+        function: Callable[[list[str]], T],
+        run: Callable[[Callable[[], T]], T],
+        timeout_s: float = BUSY_TIMEOUT_S,
+    ) -> T:
+        """Have run() call a function in a thread until SQLite does not report a lock; raises the domain error for a
+        failure. The function appends the path of the file that it uses to its argument."""
+        used = [self.location.new_path]
         try:
-            is_old = patiently(lambda: self.shared.kind.needs_migration(handle.connection), green.sleep)
-        except BaseException as error:
-            self._drop(handle)
-            raise self._judged(error, handle.path) from error
-        if is_old:
-            self.shared.handles.give(handle)
-            self.write(lambda connection: None)
-            handle = self._open(path)
-        handle.is_checked = True
-        return handle
-
-    def _open(self, path: str | None) -> Handle:
-        path = path or self.location.current()
-        if path is None:
-            raise NotFound(self.location.hash)
-        try:
-            return patiently(lambda: self.shared.handles.take(path), green.sleep)
-        except FileNotFoundError:
-            raise NotFound(self.location.hash) from None
-        except (sqlite3.Error, Busy) as error:
-            raise self._judged(error, path) from error
+            return patiently(partial(run, partial(function, used)), green.sleep, timeout_s)
+        except (sqlite3.Error, Busy, MissingStat, FileNotFoundError) as error:
+            raise self._judged(error, used[-1]) from error
 
     def _drop(self, handle: Handle) -> None:
         """Close a handle after an error; one that was left in a transaction must not be used again."""
-        handle.connection.close()
+        self.shared.threads.release(self.location.device_path, handle.close)
 
     def _judged(self, error: BaseException, path: str) -> BaseException:
         """The domain error for what went wrong with the file at `path`; a broken file is quarantined on the way."""
@@ -260,7 +289,7 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
-            if is_missing(error) and not os.path.exists(path):
+            if is_missing(error) and not self.look(_is_there, path):
                 return NotFound(self.location.hash)
             if is_unfit(error):
                 return InsufficientStorage(self.location.device, f"{path}: {error}")
@@ -268,22 +297,14 @@ class Database:
 
     def _merge_for_reader(self) -> None:
         try:
-            self.flush(STALE_READ_WAIT_S)
+            self.write(lambda connection: None, timeout_s=STALE_READ_WAIT_S)
         except LockTimeout:
             return  # Somebody else is changing it: what is committed will do.
 
     def _begun(self, timeout_s: float) -> Handle:
         """The current file with a transaction open that nobody else can write beside."""
-        while True:
-            handle = self._open(None)
-            try:
-                patiently(lambda: handle.connection.execute("BEGIN IMMEDIATE"), green.sleep, timeout_s)  # noqa: B023
-                if handle.is_current() and self.location.current() == handle.path:
-                    return handle
-            except BaseException as error:
-                self._drop(handle)
-                raise self._judged(error, handle.path) from error
-            self._drop(handle)  # The file was replaced before the lock was ours.
+        threads, path = self.shared.threads, self.location.device_path
+        return self._patiently(self._begin, lambda begin: threads.run_short(path, begin), timeout_s)
 
     def _begun_with_pending(self, timeout_s: float) -> tuple[Handle, bytes]:
         """As _begun(), and what waits to be merged."""
@@ -309,14 +330,14 @@ class Database:
     def _pending(self, timeout_s: float) -> bytes:
         """What waits to be merged. Nobody else merges it meanwhile: that takes SQLite's lock, which is ours."""
         path = self.location.pending_path
-        return self._briefly(lambda: pending.read(path), timeout_s) if pending.size(path) else b""
+        return self._briefly(lambda: pending.read(path), timeout_s) if self.look(pending.size, path) else b""
 
     def _forget(self, merged: bytes) -> None:
         """Take committed rows out of the pending file. Where that fails they are merged again, and change nothing."""
         fs, path = self.shared.fs, self.location.pending_path
         try:
             self._briefly(lambda: pending.forget(fs, path, merged), LOCK_TIMEOUT_S)
-        except (LockTimeout, OSError) as error:
+        except (LockTimeout, DeviceUnavailable, OSError) as error:
             self.shared.logger.warning("path=%r problem=%s: merged rows stay in it", path, error)
 
     def _briefly(self, function: Callable[[], T], timeout_s: float) -> T:
@@ -331,6 +352,59 @@ class Database:
             return shared.threads.run_short(location.device_path, run)
 
     # Below: run in a native thread
+
+    def _read(
+        self,
+        function: Callable[[sqlite3.Connection], T],
+        path: str | None,
+        fresh: bool,
+        may_be_old: bool,
+        used: list[str],
+    ) -> T:
+        """Raises _NeedsWrite."""
+        if fresh and pending.size(self.location.pending_path):
+            raise _NeedsWrite(is_old=False)
+        handle = self._open(path, used)
+        try:
+            if may_be_old and not handle.is_checked and self.shared.kind.needs_migration(handle.connection):
+                raise _NeedsWrite(is_old=True)
+            handle.is_checked = True
+            value = function(handle.connection)
+        except BaseException as error:
+            self._put_back(handle, error)
+            raise
+        self.shared.handles.give(handle)
+        return value
+
+    def _begin(self, used: list[str]) -> Handle:
+        while True:
+            handle = self._open(None, used)
+            try:
+                handle.connection.execute("BEGIN IMMEDIATE")
+                if handle.is_current() and self.location.current() == handle.path:
+                    return handle
+            except BaseException as error:
+                self._put_back(handle, error)
+                raise
+            handle.close()  # The file was replaced before the lock was ours.
+
+    def _open(self, path: str | None, used: list[str]) -> Handle:
+        path = path or self.location.current()
+        if path is None:
+            raise NotFound(self.location.hash)
+        used.append(path)
+        return self.shared.handles.take(path)
+
+    def _put_back(self, handle: Handle, error: BaseException) -> None:
+        """Keep a handle that has only met a lock, for the next attempt; close it after any other error."""
+        if isinstance(error, sqlite3.Error) and is_busy(error) and not handle.connection.in_transaction:
+            self.shared.handles.give(handle)
+        else:
+            handle.close()
+
+    def _forget_handles(self) -> None:
+        for path in self.location.files():
+            self.shared.handles.forget(path)
 
     def _transact(self, handle: Handle, waiting: bytes, function: Callable[[sqlite3.Connection], T]) -> tuple[T, int]:
         """(the function's value, unreadable records). In the transaction that is open."""
@@ -379,6 +453,15 @@ class Database:
         return True
 
 
+def _is_there(path: str) -> bool:
+    """Unlike os.path.exists, this raises the errors of a failing drive."""
+    try:
+        os.stat(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
+
+
 def _fill(path: str, initialize: Callable[[sqlite3.Connection], None]) -> None:
     """Write a new file without a journal: it has no name yet that anybody would look for."""
     connection = connect(path)
@@ -399,9 +482,14 @@ def _append(database: Database, records: Sequence[bytes]) -> None:
     try:
         # Whoever is killed leaves the tail to the thread that may still use it.
         tail = shared.tails.take(location)
-        tail, size_bytes = shared.threads.run_short(
-            location.device_path, _append_at, shared.fs, location, tail, records
-        )
+        try:
+            tail, size_bytes = shared.threads.run_short(
+                location.device_path, _append_at, shared.fs, location, tail, records
+            )
+        except DeviceUnavailable:
+            if tail is not None:
+                shared.threads.release_later(location.device_path, tail.close)
+            raise
         shared.tails.give(tail)
     finally:
         shared.gates.leave(location.directory)
@@ -415,10 +503,15 @@ def _append_at(fs: Fs, location: Location, tail: Tail | None, records: Sequence[
     for _ in range(REOPENED_MAX):
         if tail is None:
             tail = Tail.open(fs, location)
-        size_bytes = tail.append(fs, records, LOCK_TIMEOUT_S)
+        try:
+            size_bytes = tail.append(fs, records, LOCK_TIMEOUT_S)
+        except Exception:
+            tail.close()  # Here, or the hub would close it when it drops the error.
+            raise
         if size_bytes is not None:
             location.note_change()
             return tail, size_bytes
+        tail.close()
         tail = None
     raise LockTimeout(location.lock_path, LOCK_TIMEOUT_S)
 

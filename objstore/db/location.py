@@ -57,7 +57,11 @@ class Location:
         directory = self.directory
         if self.datadir == ACCOUNTS:
             path = f"{directory}/{self.hash}.db"
-            return [path] if os.path.exists(path) else []
+            try:
+                os.stat(path)  # Not os.path.exists, for which a drive that fails has no such account.
+            except (FileNotFoundError, NotADirectoryError):
+                return []
+            return [path]
         try:
             names = os.listdir(directory)
         except (FileNotFoundError, NotADirectoryError):
@@ -70,6 +74,11 @@ class Location:
         """The file that takes changes, or None when there is no database."""
         files = self.files()
         return files[-1] if files else None
+
+
+def device_path_of(path: str) -> str:
+    """The directory of the device that a database file is on."""
+    return path.rsplit("/", 5)[0]
 
 
 def epoch_of(path: str) -> str | None:

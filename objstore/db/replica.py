@@ -133,7 +133,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
     """complete_rsync: a file that was copied to the device's tmp/ becomes the database. False: there is one already,
     or no such file. Runs in native threads; durable when it returns."""
     location, fs = database.location, database.shared.fs
-    if database.exists or not os.path.isfile(arrived):
+    if database.exists or not database.look(os.path.isfile, arrived):
         return False
     target = f"{location.directory}/{final_name}" if final_name else location.new_path
 
@@ -162,10 +162,10 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
     Nearly all of it beforehand: others write meanwhile, and wait only for what they have written to be merged, too."""
     location, fs = database.location, database.shared.fs
     database.flush()
-    current = location.current()
-    if current is None or not os.path.isfile(arrived):
+    current = database.current()
+    if current is None or not database.look(os.path.isfile, arrived):
         return False
-    identity = identity_of(current)
+    identity = database.look(identity_of, current)
 
     def prepare() -> int:
         def change(connection: sqlite3.Connection) -> int:

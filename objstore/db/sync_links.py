@@ -13,6 +13,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
+from objstore.core.errors import DeviceUnavailable
 from objstore.core.hashing import suffix_of
 from objstore.db import metadata as meta
 from objstore.db.database import Database
@@ -46,10 +47,10 @@ def settle(database: Database, metadata_text: str | None) -> None:
     assert location.datadir == CONTAINERS
     link = link_path(location)
     try:
-        target = _target(location, link) if is_synced(metadata_text) else None
-        if target != _read(link):
+        target = database.look(_target, location, link) if is_synced(metadata_text) else None
+        if target != database.look(_read, link):
             database.shared.threads.run(location.device_path, _change, database.shared.fs, link, target)
-    except OSError as error:
+    except (OSError, DeviceUnavailable) as error:
         database.shared.logger.warning("link=%r error=%s: left to the replicator", link, error)
 
 

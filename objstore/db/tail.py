@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from objstore.core.errors import InsufficientStorage, NotFound
 from objstore.db.location import Location
@@ -52,6 +52,10 @@ class Tail:
         # durable, when whoever made it was killed: so this is done whenever a tail is opened.
         fs.sync_directory(location.directory)
         return tail
+
+    @property
+    def device_path(self) -> str:
+        return self._location.device_path
 
     @property
     def directory(self) -> str:
@@ -110,9 +114,13 @@ class Tail:
 
 
 class Tails:
-    """Idle tails, one for a database; the least recently used go first. Used in the hub's thread alone."""
+    """Idle tails, one for a database; the least recently used go first. Used in the hub's thread alone.
 
-    def __init__(self, limit: int = IDLE_TAILS) -> None:
+    evict: gets a tail that is one too many, and closes it.
+    """
+
+    def __init__(self, limit: int = IDLE_TAILS, evict: Callable[[Tail], None] = Tail.close) -> None:
+        self._evict = evict
         self._limit = limit
         self._idle: dict[str, Tail] = {}
 
@@ -122,7 +130,7 @@ class Tails:
     def give(self, tail: Tail) -> None:
         self._idle[tail.directory] = tail
         if len(self._idle) > self._limit:
-            self._idle.pop(next(iter(self._idle))).close()
+            self._evict(self._idle.pop(next(iter(self._idle))))
 
 
 def _identity_of(status: os.stat_result) -> tuple[int, int]:

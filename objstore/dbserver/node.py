@@ -29,7 +29,7 @@ from objstore.http.status import HTTPStatus
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import leases
 from objstore.runtime.clock import Clock
-from objstore.runtime.devices import Devices
+from objstore.runtime.guarded_devices import GuardedDevices
 from objstore.runtime.leases import Leases
 from objstore.runtime.votes import Votes
 from objstore.wire.container_change import is_closed
@@ -43,7 +43,7 @@ class DatabaseNode:
     secrets: HashSecrets
     policies: Policies
     limits: Limits
-    devices: Devices
+    devices: GuardedDevices
     databases: Databases
     clock: Clock
     leases: Leases
@@ -61,7 +61,7 @@ class DatabaseNode:
             secrets=cluster.secrets,
             policies=cluster.policies,
             limits=cluster.limits,
-            devices=Devices(settings.devices, settings.mount_check),
+            devices=GuardedDevices(settings.devices, settings.mount_check),
             databases=Databases(kind, logger),
             clock=clock,
             leases=leases.create(),
@@ -75,14 +75,18 @@ class DatabaseNode:
 
     def check_room(self, path: BackendPath) -> None:
         """Raises InsufficientStorage when writes must stop, DeviceUnavailable."""
-        self._check_reserve(self.devices.path(path.device))
+        self._check_reserve(path.device, self.devices.path(path.device))
 
     def check_room_for(self, database: Database) -> None:
         """As check_room, for a database of this node: its device has been found to be there."""
-        self._check_reserve(database.location.device_path)
+        self._check_reserve(database.location.device, database.location.device_path)
 
-    def _check_reserve(self, device_path: str) -> None:
-        self.devices.check_reserve(device_path, 0, self.settings.fallocate_reserve)
+    def _check_reserve(self, device: str, device_path: str) -> None:
+        check, reserve = self.devices.check_reserve, self.settings.fallocate_reserve
+        if self.devices.is_in_memory(device):
+            check(device_path, 0, reserve)
+        else:
+            self.databases.threads.read_short(device_path, check, device_path, 0, reserve)
 
     def is_auto_created(self, account: str) -> bool:
         return account.startswith(self.settings.auto_create_account_prefix)
@@ -114,7 +118,9 @@ class DatabaseNode:
                 return handler(request)
             path = request.backend_path(3, 4)
             # Before it is looked at: a copy that has caught up in between must not vouch for what was read before.
-            has_vote = self.votes.has(path.device, path.partition)
+            has_vote = self.databases.threads.read_short(
+                self.devices.path(path.device), self.votes.has, path.device, path.partition
+            )
             response = handler(request)
             if not has_vote:
                 response.headers |= NO_VOTE

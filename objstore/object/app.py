@@ -38,8 +38,8 @@ from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.in_band import InBandSender
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.device_threads import DeviceThreads
-from objstore.runtime.devices import Devices
 from objstore.runtime.green_fs import GreenFs
+from objstore.runtime.guarded_devices import GuardedDevices
 from objstore.runtime.votes import Votes
 from objstore.storage.disk import DiskEngine
 from objstore.storage.engine import Engine
@@ -74,7 +74,8 @@ def build(
     delivery = delivery or RowDelivery(
         HttpPeers(settings.conn_timeout), clock, settings.container_update_timeout, UnresponsiveServers()
     )
-    threads = DeviceThreads(settings.threads_per_disk)
+    devices = GuardedDevices(settings.devices, settings.mount_check)
+    threads = DeviceThreads(settings.threads_per_disk, devices.root)
     placement = Placement(cluster.swift_dir, cluster.policies)
     placement.read()
     context = ObjectContext(
@@ -94,10 +95,10 @@ def build(
         logger=logging.getLogger("objstore.object"),
     )
     # With threads of its own: while a disk is filled again, clients' reads do not stand in line behind its hashing.
-    replication = replace(context, threads=DeviceThreads(settings.threads_per_disk))
+    replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))
     read = ReadHandler(context)
     late, withdrawals = LateWrites(context), Withdrawals(context)
-    places = PartitionPlaces(Devices(settings.devices, settings.mount_check), GreenFs())
+    places = PartitionPlaces(devices, GreenFs())
     app = BackendApp(
         "object",
         {"GET": read, "HEAD": read, **late.of_proxies(_writes(context))},
@@ -150,7 +151,7 @@ def _writes(context: ObjectContext) -> dict[str, Handler]:
 
 def disk_engine(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> DiskEngine:
     return DiskEngine(
-        Devices(settings.devices, settings.mount_check),
+        GuardedDevices(settings.devices, settings.mount_check),
         cluster.secrets,
         clock,
         fs=GreenFs(),

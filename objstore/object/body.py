@@ -6,9 +6,10 @@
     SpanBody           a range: sendfile; of a small object all is checked before, of a large one nothing can be
     MultipartBody      several ranges with MIME framing
 
-The thread that runs ahead also brings the blocks into the page cache, so that sendfile does not stop the hub on a slow
-disk. A body that turns out wrong is quarantined, and the connection is cut short of Content-Length: never completed.
-Whoever makes a body owns it; close() closes the object. One that must be seen by a filter can be iterated instead.
+Every read and every close runs in a thread of the drive. The hub calls sendfile only for blocks that such a thread has
+just brought into the page cache. A body that turns out wrong is quarantined, and the connection is cut short of
+Content-Length: never completed. Whoever makes a body owns it; close() closes the object. One that must be seen by a
+filter can be iterated instead.
 """
 
 from __future__ import annotations
@@ -69,57 +70,31 @@ class BodyChecker:
 
 
 def verified_bytes(stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine) -> bytes:
-    """The whole body: at once where it is cached, else by a native thread of its device.
-
-    Raises Corrupt, after quarantine, when it is not what was written."""
-    data = stored.body.pread_cached(stored.size, 0)
-    if data is None:
-        data = threads.run(stored.address.device, _read_whole, stored, stored.size, 0)
+    """The whole body. Raises Corrupt, after quarantine, when it is not what was written."""
+    data = threads.read_short(stored.address.device, _read_whole, stored, stored.size, 0)
     checker.update(data)
-    problem = checker.problem if len(data) == stored.size else f"{len(data)} bytes of {stored.size} can be read"
-    if problem is not None:
-        quarantine(stored, problem)
-        raise Corrupt(stored.address.name, problem)
+    _require_whole(stored, checker, len(data), quarantine)
     return data
 
 
-def verified_into(
-    view: memoryview, stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine
-) -> None:
-    """As verified_bytes, into memory of the caller's that is as long as the body."""
-    got = stored.body.readinto_cached(view, 0)
-    if got is None:
-        data = threads.run(stored.address.device, _read_whole, stored, stored.size, 0)
-        got = len(data)
-        view[:got] = data
-    checker.update(view[:got])
-    problem = checker.problem if got == stored.size else f"{got} bytes of {stored.size} can be read"
-    if problem is not None:
-        quarantine(stored, problem)
-        raise Corrupt(stored.address.name, problem)
-
-
-_buffer = memoryview(bytearray(TINY_BYTES))
-"""Where check_whole() reads to. Nobody else runs between its read and its look: no green thread, no native one."""
-
-
 def check_whole(stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine) -> None:
-    """As verified_bytes, for a body that is sent from its file afterwards: nothing of it is kept, and small reads into
-    the same memory cost a fraction of one large read."""
-    offset = 0
-    while offset < stored.size:
-        view = _buffer[: min(TINY_BYTES, stored.size - offset)]
-        got = stored.body.readinto_cached(view, offset)
-        if got is None:
-            data = threads.run(stored.address.device, _read_whole, stored, len(view), offset)
-            checker.update(data)
-            got = len(data)
-        else:
-            checker.update(view[:got])
-        if not got:
-            break
-        offset += got
-    problem = checker.problem if offset == stored.size else f"{offset} bytes of {stored.size} can be read"
+    """As verified_bytes, for a body that is sent from its file afterwards: nothing of it is kept, and small reads cost
+    a fraction of one large read."""
+    count = threads.read_short(stored.address.device, _check, stored, checker, Span(0, stored.size), TINY_BYTES)
+    _require_whole(stored, checker, count, quarantine)
+
+
+def _check(stored: StoredObject, checker: BodyChecker, span: Span, read_bytes: int) -> int:
+    """In a native thread: read a span through the checker. Returns the offset at which reading ended."""
+    offset = span.start
+    while offset < span.stop and (data := stored.body.pread(min(read_bytes, span.stop - offset), offset)):
+        checker.update(data)
+        offset += len(data)
+    return offset
+
+
+def _require_whole(stored: StoredObject, checker: BodyChecker, count: int, quarantine: Quarantine) -> None:
+    problem = checker.problem if count == stored.size else f"{count} bytes of {stored.size} can be read"
     if problem is not None:
         quarantine(stored, problem)
         raise Corrupt(stored.address.name, problem)
@@ -132,9 +107,13 @@ def send_checked(
     if stored.size <= TINY_BYTES or stored.body.fd is None:
         sink.send(verified_bytes(stored, checker, threads, quarantine))
         return
-    if checker.checks_anything:
-        check_whole(stored, checker, threads, quarantine)
-    _send_span(sink, stored, Span(0, stored.size))
+    check_whole(stored, checker, threads, quarantine)
+    _send_span(sink, stored, Span(0, stored.size), threads)
+
+
+def close(stored: StoredObject, threads: DeviceThreads) -> None:
+    """Close an object. Closing the last descriptor of a replaced file frees its blocks, which waits for the disk."""
+    threads.release(stored.address.device, stored.close)
 
 
 class VerifiedBody:
@@ -152,16 +131,16 @@ class VerifiedBody:
         fd = self._stored.body.fd
         for offset, count in self._checked_blocks():
             if fd is None:
-                sink.send(self._stored.body.pread(count, offset))
+                _send_span(sink, self._stored, Span(offset, offset + count), self._threads)
             else:
                 sink.sendfile(fd, offset, count)
 
     def __iter__(self) -> Iterator[bytes]:
         for offset, count in self._checked_blocks():
-            yield from _pieces(self._stored, Span(offset, offset + count))
+            yield from _pieces(self._stored, Span(offset, offset + count), self._threads)
 
     def close(self) -> None:
-        self._stored.close()
+        close(self._stored, self._threads)
 
     def _checked_blocks(self) -> Iterator[tuple[int, int]]:
         """(offset, count) of each block once it has been read and added to the checksum; the last one only when all
@@ -183,17 +162,8 @@ class VerifiedBody:
                 raise
 
     def _read_ahead(self, offset: int) -> None:
-        self._threads.run(self._stored.address.device, self._check_block, offset)
-
-    def _check_block(self, offset: int) -> None:
-        """In a native thread: read one block through the checker."""
-        end = min(offset + BLOCK_BYTES, self._stored.size)
-        while offset < end:
-            data = self._stored.body.pread(min(READ_BYTES, end - offset), offset)
-            if not data:
-                return
-            self._checker.update(data)
-            offset += len(data)
+        block = Span(offset, min(offset + BLOCK_BYTES, self._stored.size))
+        self._threads.read(self._stored.address.device, _check, self._stored, self._checker, block, READ_BYTES)
 
     def _require_right(self) -> None:
         problem = self._checker.problem
@@ -205,47 +175,52 @@ class VerifiedBody:
 class SpanBody:
     """One range of an object, as it is."""
 
-    def __init__(self, stored: StoredObject, span: Span) -> None:
+    def __init__(self, stored: StoredObject, span: Span, threads: DeviceThreads) -> None:
         self._stored = stored
+        self._threads = threads
         self._span = span
 
     def transfer(self, sink: Sink) -> None:
-        _send_span(sink, self._stored, self._span)
+        _send_span(sink, self._stored, self._span, self._threads)
 
     def __iter__(self) -> Iterator[bytes]:
-        return _pieces(self._stored, self._span)
+        return _pieces(self._stored, self._span, self._threads)
 
     def close(self) -> None:
-        self._stored.close()
+        close(self._stored, self._threads)
 
 
 class MultipartBody:
     """Several ranges of an object, framed as multipart/byteranges."""
 
-    def __init__(self, stored: StoredObject, framing: Multipart) -> None:
+    def __init__(self, stored: StoredObject, framing: Multipart, threads: DeviceThreads) -> None:
         self._stored = stored
+        self._threads = threads
         self._framing = framing
 
     def transfer(self, sink: Sink) -> None:
         for head, span in self._framing.parts:
             sink.send(head)
-            _send_span(sink, self._stored, span)
+            _send_span(sink, self._stored, span, self._threads)
         sink.send(self._framing.tail)
 
     def __iter__(self) -> Iterator[bytes]:
         for head, span in self._framing.parts:
             yield head
-            yield from _pieces(self._stored, span)
+            yield from _pieces(self._stored, span, self._threads)
         yield self._framing.tail
 
     def close(self) -> None:
-        self._stored.close()
+        close(self._stored, self._threads)
 
 
 class CacheDroppingBody:
     """Another body, after which the object's pages may leave the page cache."""
 
-    def __init__(self, body: VerifiedBody | SpanBody | MultipartBody, stored: StoredObject) -> None:
+    def __init__(
+        self, body: VerifiedBody | SpanBody | MultipartBody, stored: StoredObject, threads: DeviceThreads
+    ) -> None:
+        self._threads = threads
         self._body = body
         self._stored = stored
 
@@ -256,25 +231,46 @@ class CacheDroppingBody:
         return iter(self._body)
 
     def close(self) -> None:
+        self._threads.release(self._stored.address.device, self._close)
+
+    def _close(self) -> None:
         fd = self._stored.body.fd
-        if fd is not None:
-            os.posix_fadvise(fd, 0, self._stored.size, os.POSIX_FADV_DONTNEED)
-        self._body.close()
+        try:
+            if fd is not None:
+                os.posix_fadvise(fd, 0, self._stored.size, os.POSIX_FADV_DONTNEED)
+        finally:
+            self._body.close()
 
 
-def _send_span(sink: Sink, stored: StoredObject, span: Span) -> None:
+def _send_span(sink: Sink, stored: StoredObject, span: Span, threads: DeviceThreads) -> None:
+    """An object up to SMALL_BYTES has just been read by check_whole(), and so is in the page cache."""
     fd = stored.body.fd
     if fd is None:
-        for piece in _pieces(stored, span):
+        for piece in _pieces(stored, span, threads):
             sink.send(piece)
-    else:
-        sink.sendfile(fd, span.start, span.size)
+        return
+    for offset in range(span.start, span.stop, BLOCK_BYTES):
+        count = min(BLOCK_BYTES, span.stop - offset)
+        if stored.size > SMALL_BYTES:
+            threads.read_short(stored.address.device, _bring_into_cache, fd, offset, count)
+        sink.sendfile(fd, offset, count)
 
 
-def _pieces(stored: StoredObject, span: Span) -> Iterator[bytes]:
+def _bring_into_cache(fd: int, offset: int, count: int) -> None:
+    """sendfile to /dev/null waits for the pages, and copies nothing."""
+    null = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
+    try:
+        end = offset + count
+        while offset < end and (sent := os.sendfile(null, fd, offset, end - offset)):
+            offset += sent
+    finally:
+        os.close(null)
+
+
+def _pieces(stored: StoredObject, span: Span, threads: DeviceThreads) -> Iterator[bytes]:
     offset = span.start
     while offset < span.stop:
-        data = stored.body.pread(min(READ_BYTES, span.stop - offset), offset)
+        data = threads.read_short(stored.address.device, stored.body.pread, min(READ_BYTES, span.stop - offset), offset)
         if not data:
             raise Corrupt(stored.address.name, f"the file ends at {offset}, before {span.stop}")
         yield data

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from types import TracebackType
 
 from objstore.core.errors import DomainError, LostPromise, Promised
@@ -167,11 +168,10 @@ class OpenChanges:
             mark = self._threads.run(device, self._engine.mark, device, now_ns)
             state = self._devices.setdefault(device, _Device(mark, now_ns, now_ns))
             if state.mark is not mark:  # Somebody else was quicker.
-                mark.set(now_ns, True)
-                mark.abandon()
+                self._threads.release(device, partial(_retire, mark, now_ns))
         elif abs(now_ns - state.looked_ns) >= LOOK_EVERY_NS:
             state.looked_ns = now_ns
-            if not state.mark.is_in_place():
+            if not self._threads.read_short(device, state.mark.is_in_place):
                 self._renew(device, state)
         return state
 
@@ -188,9 +188,17 @@ class OpenChanges:
         finally:
             state.is_renewing = False
         old, state.mark, state.said_ns, state.failed_ns = state.mark, mark, since_ns, 0
-        old.abandon()
         if not state.is_settling:
             self._settle_later(device, state)
+        self._threads.release(device, old.abandon)
 
     def _now_ns(self) -> int:
         return self._clock.now().ticks * _NS_PER_TICK
+
+
+def _retire(mark: ChangeMark, now_ns: int) -> None:
+    """Close a mark under which nothing was changed."""
+    try:
+        mark.set(now_ns, True)
+    finally:
+        mark.abandon()

@@ -20,7 +20,7 @@ from objstore.object.update import ContainerUpdates
 from objstore.runtime.clock import Clock
 from objstore.runtime.device_threads import DeviceThreads
 from objstore.runtime.votes import Votes
-from objstore.storage.engine import CRC_HEADER, Engine
+from objstore.storage.engine import CRC_HEADER, Absent, Engine, StoredObject
 from objstore.storage.layout import ObjectAddress
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
@@ -62,7 +62,20 @@ class ObjectContext:
     def vote(self, address: ObjectAddress) -> dict[str, str]:
         """The header of a copy that has none. Asked before the object is looked at: a copy that has caught up in
         between must not vouch for what was read before."""
-        return {} if self.votes[address.policy_index].has(address.device, address.partition) else NO_VOTE
+        has_vote = self.threads.read_short(
+            address.device, self.votes[address.policy_index].has, address.device, address.partition
+        )
+        return {} if has_vote else NO_VOTE
+
+    def stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
+        """(vote(), the object with its body closed), by one call to the drive. Raises what Engine.open raises."""
+        return self.threads.read_short(address.device, self._stat, address)
+
+    def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
+        vote, stored = self.vote(address), self.engine.open(address)
+        if not isinstance(stored, Absent):
+            stored.close()
+        return vote, stored
 
     def primaries(self, address: ObjectAddress) -> dict[str, str]:
         """The header that names them. Asked after a write: a new primary may have caught up while it was under way."""

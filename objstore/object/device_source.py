@@ -19,7 +19,7 @@ from objstore.storage.replica import OpenReplica, open_replica
 
 _log = logging.getLogger("objstore.replication")
 SMALL_BODY_BYTES = 1 << 16
-"""A body up to this size is read by the hub if it is in the page cache."""
+"""A body up to this size is read as short work."""
 SLOWEST_READ_BYTES = 4096
 
 
@@ -69,13 +69,14 @@ class DeviceSource:
         if self.throttle is not None:
             count = self.throttle.take(count)
         if count <= SMALL_BODY_BYTES:
-            data = opened.body.pread_cached(count, offset)
-            if data is not None:
-                return data
+            return self.threads.read_short(self.device, opened.body.pread, count, offset)
         if not self._blocks:
             self._blocks.append(memoryview(bytearray(BLOCK_BYTES)))
         block = self._blocks[0][:count]
         return block[: self.threads.run(self.device, opened.body.preadinto, block, offset)]
+
+    def close(self, opened: OpenReplica) -> None:
+        self.threads.release(self.device, opened.close)
 
     def damaged(self, opened: OpenReplica) -> None:
         parts = opened.name.split("/", 3)[1:]

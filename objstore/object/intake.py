@@ -3,7 +3,7 @@
 A body that is shorter than a block stays in memory until its metadata is known; then it is written and made durable
 in one go (short work, runtime/device_threads.py). A longer one is written block by block in a native thread of the
 device, while the next block is received into the other of two buffers. Those begin at a page, so that a disk can take
-them past the page cache, and are used again. As a rule its end is short work, too.
+them past the page cache, and are used again.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import hashlib
 import mmap
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from types import TracebackType
 from typing import ParamSpec, Protocol, Self, TypeVar
 
@@ -189,11 +190,7 @@ class Intake:
             assert self._whole is not None, "nothing was copied"
             self._threads.run_short(device, self._store, self._whole, timestamp, headers, next_part_power, order)
             return
-        # The hub syncs the new directories all at once. One after the other, as a thread does it, each empties the
-        # disk's cache, and everybody's writes wait for that.
-        is_short = self._writer.ends_quickly and self._threads.is_quick(device)
-        run = self._threads.run_here if is_short else self._run_to_its_end
-        run(device, self._commit_writer, self._writer, timestamp, headers, next_part_power, order)
+        self._run_to_its_end(device, self._commit_writer, self._writer, timestamp, headers, next_part_power, order)
 
     def __enter__(self) -> Self:
         return self
@@ -202,7 +199,7 @@ class Intake:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         if self._writer is not None:
-            self._writer.__exit__(kind, error, trace)
+            self._threads.release(self._address.device, partial(self._writer.__exit__, kind, error, trace))
 
     def _fill(self, source: BodySource, block: memoryview) -> int:
         """Receive until the block is full or the body ends; how much of it is filled."""

@@ -86,9 +86,7 @@ class LateWrites:
     def _report(self, request: Request) -> MoreHeaders:
         """Send the row of what is there, if that is the write or later."""
         path, address = self._context.locate(request)
-        stored = self._context.engine.open(address)
-        if not isinstance(stored, Absent):
-            stored.close()
+        _, stored = self._context.stat(address)
         if stored.timestamp is None or stored.timestamp < request.timestamp():
             return update_targets.listed(())
         reports = [Report(_row(path, address.policy_index, stored), container_replicas(request, path))]

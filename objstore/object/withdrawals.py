@@ -92,12 +92,15 @@ class _Giving:
         while (opened := self.source.open(hash_hex)) is not None:
             if self.withdrawals.may_give(self.address, opened, self.device):
                 break
-            opened.close()
+            self.source.close(opened)
             green.sleep(_LOOK_S)
         return opened
 
     def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
         return self.source.read(opened, count, offset)
+
+    def close(self, opened: OpenReplica) -> None:
+        self.source.close(opened)
 
     def damaged(self, opened: OpenReplica) -> None:
         self.source.damaged(opened)

@@ -4,12 +4,13 @@ A proxy and an object server on one machine see the same files. What the kernel 
 here (runtime/cached_fs.py), as the object server would answer: no request is written, parsed and routed, and no other
 process woken. Whatever is not as plain as that, a server is asked as any other: bodies that are large, conditions and
 ranges, what has expired or is not there, what looks damaged or has no vote, and whatever a disk would have to be waited
-for.
+for (local_drive.py).
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
@@ -26,7 +27,8 @@ from objstore.http.head import ResponseHead
 from objstore.http.response import HTML
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest, Found
-from objstore.peers.recent_answers import RecentAnswers
+from objstore.peers.local_drive import LocalDrive
+from objstore.peers.recent_answers import RecentAnswers, Stamp
 from objstore.ring.model import Node
 from objstore.runtime.cached_fs import CachedFs
 from objstore.runtime.checksum import crc32c
@@ -62,7 +64,7 @@ class LocalObjects:
     def __init__(self, drives: Mapping[Address, Drives], secrets: HashSecrets) -> None:
         """drives: of the object servers here, by the address that the rings have of each."""
         self._drives = drives
-        self._votes: dict[tuple[Address, int], Votes] = {}
+        self._local: dict[tuple[Address, str, int], LocalDrive] = {}
         self._secrets = secrets
         self._fs = CachedFs()
         self._recent = RecentAnswers()
@@ -111,25 +113,30 @@ class LocalObjects:
         return here[0], found
 
     def _answer(self, node: Node, method: str, policy_index: int, path: str) -> Found | None:
-        server = node.address
-        here = self._drives[server]
         try:
             address = self._address(node.name, policy_index, path)
+            drive = self._drive(node, policy_index)
+            directory = DeviceLayout(drive.path).object(address)
             # First: a copy that has caught up in between must not vouch for what was read before.
-            if not self._votes_of(server, here, policy_index).has(address.device, address.partition):
-                return None
-            directory = DeviceLayout(here.devices.path(address.device)).object(address)
-            status = self._fs.directory_status(directory)
-            stamp = status.st_ino, status.st_mtime_ns, status.st_ctime_ns
-            found = self._recent.find(directory, method, stamp)
-            if found is None:
-                is_settled = self._recent.is_settled(stamp)
-                found = self._read(directory, address, method)
-                if found is not None and is_settled:
-                    self._recent.keep(directory, method, stamp, found)
-            return found
+            if drive.is_known_to_vote(address.partition):
+                found = self._recent.find(directory, method, drive.stamp(directory))
+                if found is not None:
+                    return found
+            read = drive.read(address.partition, partial(self._read_stamped, drive, directory, address, method))
         except (OSError, DomainError, DamagedObject, OtherName):
             return None
+        found, stamp = read or (None, None)
+        if found is not None and stamp is not None:
+            self._recent.keep(directory, method, stamp, found)
+        return found
+
+    def _read_stamped(
+        self, drive: LocalDrive, directory: str, address: ObjectAddress, method: str
+    ) -> tuple[Found | None, Stamp | None]:
+        """In the drive's thread: the response, and the stamp under which it may be kept."""
+        stamp = drive.stamp(directory)
+        is_settled = self._recent.is_settled(stamp)
+        return self._read(directory, address, method), stamp if is_settled else None
 
     def _read(self, directory: str, address: ObjectAddress, method: str) -> Found | None:
         if method == TIMES:
@@ -140,13 +147,14 @@ class LocalObjects:
         with stored:
             return _found(stored, method == "GET")
 
-    def _votes_of(self, address: Address, here: Drives, policy_index: int) -> Votes:
-        votes = self._votes.get((address, policy_index))
-        if votes is None:
-            datadir = policy_directory("objects", policy_index)
-            votes = Votes(here.devices.root, here.memory, datadir, SystemClock())
-            self._votes[address, policy_index] = votes
-        return votes
+    def _drive(self, node: Node, policy_index: int) -> LocalDrive:
+        key = node.address, node.name, policy_index
+        drive = self._local.get(key)
+        if drive is None:
+            here = self._drives[node.address]
+            votes = Votes(here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock())
+            drive = self._local[key] = LocalDrive(here.devices, node.name, votes, self._recent.is_settled)
+        return drive
 
     def _address(self, device: str, policy_index: int, path: str) -> ObjectAddress:
         """Raises BadRequest for what is no object. As a rule the next question is about the same one."""

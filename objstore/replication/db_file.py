@@ -14,6 +14,7 @@ import sqlite3
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.db.connection import Busy
 from objstore.db.database import Database
@@ -46,7 +47,7 @@ class Files:
         except (OSError, sqlite3.Error, Busy) as error:
             return NodeFailure(f"no copy of {path}: {error}")
         finally:
-            database.shared.threads.run(location.device_path, _remove, copy)
+            database.shared.threads.release(location.device_path, partial(_remove, copy))
         if not isinstance(answer, Done):
             return answer
         finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync

@@ -87,7 +87,7 @@ def _stamps(
     databases: Databases, devices: Devices, clock: Clock, device: str, partitions: Sequence[int]
 ) -> list[bytes]:
     path = devices.path(device)
-    return databases.threads.run(path, on_disk.stamps, path, databases.kind.datadir, partitions, clock.now().seconds)
+    return databases.threads.read(path, on_disk.stamps, path, databases.kind.datadir, partitions, clock.now().seconds)
 
 
 def _sync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
@@ -230,7 +230,7 @@ def _check_arrived(database: Database, arguments: list[Any], secrets: HashSecret
             fs.unlink(path)
         return problem
 
-    problem = database.shared.threads.run(location.device_path, check) if os.path.lexists(path) else ""
+    problem = database.shared.threads.run(location.device_path, check) if database.look(os.path.lexists, path) else ""
     if problem:
         database.shared.logger.error("hash=%s file=%r reason=%r: file of a peer refused", location.hash, path, problem)
         raise BadRequest(f"the file is refused: {problem}")

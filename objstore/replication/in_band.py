@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from objstore.core.errors import DeviceUnavailable
 from objstore.http.client import BadResponse, PeerError
 from objstore.peers.dialogue import Dialogue, open_dialogue
 from objstore.peers.exchange import Caller
@@ -34,6 +35,9 @@ class Source(Protocol):
 
     def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
         """Of the body, at most BLOCK_BYTES; good until the next read. Waits green. Raises OSError."""
+
+    def close(self, opened: OpenReplica) -> None:
+        """Waits green."""
 
     def damaged(self, opened: OpenReplica) -> None:
         """The body is not what was written: set the object aside. Waits green."""
@@ -116,7 +120,7 @@ def _converse(node: Node, dialogue: Dialogue, replicas: Sequence[Replica], sourc
         dialogue.end()
     except BadLine as error:
         return Outcome(failure=NodeFailure.of_lie(node, str(error)))
-    except (PeerError, OSError, DamagedOnTheWay, ssync.LineBreak) as error:
+    except (PeerError, OSError, DeviceUnavailable, DamagedOnTheWay, ssync.LineBreak) as error:
         return Outcome(in_sync, sent, dialogue.sent, NodeFailure.of_error(node, error))
     return Outcome(in_sync, sent, dialogue.sent)
 
@@ -159,7 +163,7 @@ def _send(dialogue: Dialogue, wanted: Wanted, source: Source) -> int:
             dialogue.send(encode_head("POST", opened.name, headers))
         return 1
     finally:
-        opened.close()
+        source.close(opened)
 
 
 def _send_body(dialogue: Dialogue, opened: OpenReplica, source: Source) -> None:

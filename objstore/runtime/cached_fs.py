@@ -17,7 +17,11 @@ _AT_FDCWD = -100
 _RESOLVE_CACHED = 0x20
 _READ = os.O_RDONLY | os.O_CLOEXEC
 
-_syscall = ctypes.CDLL(None, use_errno=True).syscall
+_LOCAL_TYPES = frozenset({0xEF53, 0x58465342, 0x9123683E, 0xF2F52010, 0x2FC12FC1, 0x01021994, 0x794C7630})
+"""f_type of ext4, XFS, Btrfs, F2FS, ZFS, tmpfs and overlayfs (statfs(2))."""
+
+_libc = ctypes.CDLL(None, use_errno=True)
+_syscall = _libc.syscall
 
 
 class _OpenHow(ctypes.Structure):
@@ -58,6 +62,13 @@ class CachedFs(Fs):
         except OSError as error:
             return error.errno == errno.EAGAIN
         return True
+
+
+def is_local(path: str) -> bool:
+    """Whether a path is on a file system that serves stat() of a cached name from memory. FUSE and network file systems
+    may send a request for it. Can block."""
+    status = (ctypes.c_ulong * 32)()  # struct statfs, which begins with f_type.
+    return _libc.statfs(os.fsencode(path), status) == 0 and status[0] in _LOCAL_TYPES
 
 
 def _open(path: str, how: object) -> int:

@@ -117,7 +117,14 @@ class Devices:
     def all_names(self) -> list[str]:
         """Names of all directories that may be devices, sorted, usable or not (see path()). Raises OSError."""
         with os.scandir(self._root) as entries:
-            return sorted(entry.name for entry in entries if is_safe_name(entry.name) and _may_be_directory(entry))
+            return sorted(entry.name for entry in entries if is_safe_name(entry.name) and self._may_be_device(entry))
+
+    def _may_be_device(self, entry: os.DirEntry[str]) -> bool:
+        """Whether it is a directory, or that cannot be told: a disk that fails is a device as well."""
+        try:
+            return entry.is_dir()
+        except OSError:
+            return True
 
     @staticmethod
     def check_reserve(device_path: str, incoming_bytes: int, reserve: Reserve) -> None:
@@ -181,14 +188,6 @@ def _refuse_below(reserve: Reserve, device_path: str, free_bytes: int, size_byte
             os.path.basename(device_path),
             f"{left:.10g}{unit} would be free, fallocate_reserve keeps {reserve.amount:.10g}{unit}",
         )
-
-
-def _may_be_directory(entry: os.DirEntry[str]) -> bool:
-    """Whether it is, or cannot be told: a disk that fails is a device as well."""
-    try:
-        return entry.is_dir()
-    except OSError:
-        return True
 
 
 @lru_cache(maxsize=1024)

@@ -18,10 +18,9 @@ import time
 import warnings
 import weakref
 from collections.abc import Callable, Iterable
-
-# By name, and now: patch_sockets() swaps the module's own for a pure Python one that costs ten times as much.
-from queue import SimpleQueue
 from typing import Any, ClassVar, Generic, ParamSpec, TypeVar, cast
+
+from objstore.runtime.handoff import Bell, Mailbox
 
 # runtime/addresses.py resolves names in native threads: without eventlet's own resolver a process is 9 MB smaller.
 os.environ.setdefault("EVENTLET_NO_GREENDNS", "yes")
@@ -50,9 +49,12 @@ __all__ = [
     "call_after",
     "current",
     "deadline",
+    "is_in_pool",
+    "may_wait",
     "on_readable",
     "park",
     "patch_sockets",
+    "release_hub",
     "sleep",
     "spawn",
     "wait_any",
@@ -272,10 +274,22 @@ def on_readable(fd: int, callback: Callable[[], None]) -> Callable[[], None]:
     return lambda: hub.remove(listener)
 
 
-class Job(Generic[T]):
-    """A function that a native thread runs. Its owner joins it; one that nobody joins runs to its end all the same."""
+def may_wait() -> bool:
+    """False in a callback of the hub, and in a finalizer that the collector runs there."""
+    return getcurrent() is not eventlet.hubs.get_hub().greenlet
 
-    __slots__ = ("_function", "_args", "_pool", "_waiter", "_value", "_error", "is_done")
+
+class Job(Generic[T]):
+    """A function that a native thread runs. Its owner joins it; one that nobody joins runs to its end all the same.
+
+    error: what the function raised. when_done: called in the hub's thread when the job ends. holding: the bell for
+    which the hub is blocked. is_handed_back: the job ended while the hub was blocked for it.
+    """
+
+    __slots__ = (
+        "_function", "_args", "_pool", "_waiter", "_value", "_abandoned", "_discard", "_unclaimed", "holding",
+        "is_handed_back", "has_run", "error", "is_done", "when_done",
+    )  # fmt: skip
 
     def __init__(self, pool: ThreadPool, function: Callable[..., T], args: tuple[Any, ...]) -> None:
         self._pool = pool
@@ -283,34 +297,76 @@ class Job(Generic[T]):
         self._args = args
         self._waiter: Any = None
         self._value: Any = None
-        self._error: BaseException | None = None
+        self._abandoned: Exception | None = None
+        self._discard: Callable[[T], object] | None = None
+        # Two threads race for the item of each of these lists; list.pop() is atomic.
+        self._unclaimed = [True]
+        self.holding: list[Bell] = []
+        self.is_handed_back = False
+        self.has_run = False
+        self.error: BaseException | None = None
         self.is_done = False
+        self.when_done: Callable[[Job[T]], None] | None = None
 
     def join(self) -> T:
-        """Wait (green) for the end; returns or raises what the function does."""
-        if not self.is_done:
+        """Wait (green) for the end; returns or raises what the function does, or raises what abandon() was given."""
+        if not self.is_done and self._abandoned is None:
             self._waiter = getcurrent()
             try:
                 eventlet.hubs.get_hub().switch()
             finally:
                 self._waiter = None
-        if self._error is not None:
-            raise self._error
+        if self._abandoned is not None:
+            raise self._abandoned
+        if self.error is not None:
+            raise self.error
         return cast(T, self._value)
+
+    def cancel(self) -> bool:
+        """Keep the function from starting; False if it has started. The caller then calls abandon()."""
+        return _take(self._unclaimed) is not None
+
+    def abandon(self, error: Exception) -> None:
+        """Have join() raise an error now. A function that has started goes on."""
+        self._abandoned = error
+        call_after(0, self._wake)
+
+    def discard(self, function: Callable[[T], object]) -> None:
+        """Pass the value, now or when it comes, to a function that never waits: the owner will not take it."""
+        self._discard = function
+        if self.is_done and self.has_run and self.error is None:
+            function(self._value)
 
     def run(self) -> None:
         """Runs in the native thread."""
+        if _take(self._unclaimed) is None:
+            return
         try:
             self._value = self._function(*self._args)
         except BaseException as error:  # Carried to whoever joins, whatever it is.
-            self._error = error
+            self.error = error
+        self.has_run = True
 
     def ended(self) -> None:
         """Runs in the hub's thread."""
         self.is_done = True
         self._pool.busy -= 1
+        if self.when_done is not None:
+            self.when_done(self)
+        if self._discard is not None:
+            self.discard(self._discard)
+        self._wake()
+
+    def _wake(self) -> None:
         if self._waiter is not None:
             self._waiter.switch()
+
+
+def _take(items: list[T]) -> T | None:
+    try:
+        return items.pop()
+    except IndexError:
+        return None
 
 
 class ThreadPool:
@@ -324,7 +380,7 @@ class ThreadPool:
         assert size > 0
         self._all.add(self)
         self._size = size
-        self._jobs: SimpleQueue[Job[Any] | None] = SimpleQueue()
+        self._jobs: Mailbox[Job[Any] | None] = Mailbox()
         weakref.finalize(self, _end_threads, self._jobs, size).atexit = False
         self._started = 0
         self.busy = 0
@@ -338,14 +394,32 @@ class ThreadPool:
     def start(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> Job[T]:
         """As run(), without waiting yet."""
         assert not kwargs, "positional arguments only"
+        job = Job(self, function, args)
+        self._submit(job)
+        return job
+
+    def start_holding(self, function: Callable[[], T], hold_s: float) -> tuple[Job[T], bool]:
+        """As start(), and block the hub until the function ends or calls release_hub(), for hold_s at most. Meanwhile
+        the thread has the interpreter to itself. Returns the job, and False if the time ran out."""
+        job = Job(self, function, ())
+        bell = _Waker.of_this_process().bell
+        job.holding.append(bell)
+        self._submit(job)
+        while job.holding and bell.wait(hold_s):
+            continue  # The bell may have rung for an earlier job, whose end the hub saw without waiting.
+        if _take(job.holding) is not None:
+            return job, False
+        if job.is_handed_back:
+            job.ended()
+        return job, True
+
+    def _submit(self, job: Job[Any]) -> None:
         waker = _Waker.of_this_process()
         if self.busy >= self._started and self._started < self._size:
             self._started += 1
             threading.Thread(target=_work, args=(self._jobs, waker), daemon=True).start()
-        job = Job(self, function, args)
         self.busy += 1
         self._jobs.put(job)
-        return job
 
     @classmethod
     def load(cls) -> tuple[int, int]:
@@ -354,15 +428,41 @@ class ThreadPool:
         return sum(pool._started for pool in pools), sum(pool.busy for pool in pools)
 
 
-def _work(jobs: SimpleQueue[Job[Any] | None], waker: _Waker) -> None:
+class _OfThread(threading.local):
+    job: Job[Any] | None = None
+
+
+_here = _OfThread()
+
+
+def is_in_pool() -> bool:
+    """Whether the caller runs in a thread of a ThreadPool."""
+    return _here.job is not None
+
+
+def release_hub() -> None:
+    """Let the hub go on if it is blocked for this thread (ThreadPool.start_holding). Call it before a long wait."""
+    job = _here.job
+    if job is not None and job.holding and (bell := _take(job.holding)) is not None:
+        bell.ring()
+
+
+def _work(jobs: Mailbox[Job[Any] | None], waker: _Waker) -> None:
     """A native thread. It does not hold the pool, or that would never end."""
     while (job := jobs.get()) is not None:
+        _here.job = job
         job.run()
-        waker.finished(job)
+        _here.job = None
+        job.is_handed_back = bool(job.holding)  # First: the hub reads it as soon as the list is empty.
+        bell = _take(job.holding)
+        if bell is None:
+            waker.finished(job)
+        else:
+            bell.ring()
         del job
 
 
-def _end_threads(jobs: SimpleQueue[Job[Any] | None], count: int) -> None:
+def _end_threads(jobs: Mailbox[Job[Any] | None], count: int) -> None:
     for _ in range(count):
         jobs.put(None)
 
@@ -376,6 +476,7 @@ class _Waker:
         self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         self._done: collections.deque[Job[Any]] = collections.deque()
         self.pid = os.getpid()
+        self.bell = Bell()
         eventlet.hubs.get_hub().add(READ, self._fd, self._wake, self._throw, lambda: None)
 
     @classmethod

@@ -1,6 +1,6 @@
-"""The file system of a server whose hub makes the cheap system calls itself and waits, green, only for syncs and locks.
+"""The file system of servers and daemons, whose disk calls run in the threads of each drive (device_threads.py).
 
-What is called from a native thread works as in the plain Fs.
+A thread lets the hub go on before it waits for a sync or a lock. Syncs that belong together are submitted together.
 """
 
 from __future__ import annotations
@@ -8,47 +8,34 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+import weakref
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 
+from objstore.core.errors import LockTimeout
 from objstore.runtime import green
 from objstore.runtime.fs import Fs
-from objstore.runtime.gates import Gates
 from objstore.runtime.sync import sync_all
 
 
 class GreenFs(Fs):
-    """Made before or after the fork, in the thread that will run the hub."""
-
     def __init__(self) -> None:
-        super().__init__(self._pause)
-        self._hub_thread = threading.get_ident()
-        self._gates = Gates()
-
-    def _pause(self, seconds: float) -> None:
-        (green.sleep if self._is_in_hub_thread else time.sleep)(seconds)
-
-    @property
-    def _is_in_hub_thread(self) -> bool:
-        return threading.get_ident() == self._hub_thread
+        super().__init__(_pause)
+        self._queues: weakref.WeakValueDictionary[str, _Queue] = weakref.WeakValueDictionary()
+        self._queues_lock = threading.Lock()
 
     def sync(self, fd: int) -> None:
-        if self._is_in_hub_thread:
-            sync_all((fd,))
-        else:
-            super().sync(fd)
+        green.release_hub()
+        super().sync(fd)
 
     def sync_data(self, fd: int) -> None:
-        if self._is_in_hub_thread:
-            sync_all((fd,), data_only=True)
-        else:
-            super().sync_data(fd)
+        green.release_hub()
+        super().sync_data(fd)
 
     def sync_together(self, fds: Sequence[int]) -> None:
-        if self._is_in_hub_thread:
+        if fds:
+            green.release_hub()
             sync_all(fds)
-        else:
-            super().sync_together(fds)
 
     def sync_with_directory(self, fd: int, directory: str) -> None:
         above = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
@@ -58,48 +45,52 @@ class GreenFs(Fs):
             os.close(above)
 
     def sync_directory(self, path: str) -> None:
-        if self._is_in_hub_thread:
-            self.sync_directories((path,))
-        else:
-            super().sync_directory(path)
+        self.sync_directories((path,))
 
     def sync_directories(self, paths: Sequence[str]) -> None:
-        if not self._is_in_hub_thread:
-            super().sync_directories(paths)
-            return
         fds: list[int] = []
         try:
             for path in paths:
                 fds.append(os.open(path, os.O_RDONLY | os.O_DIRECTORY))
-            sync_all(fds)
+            self.sync_together(fds)
         finally:
             for fd in fds:
                 os.close(fd)
 
     def lock(self, path: str, timeout_s: float) -> AbstractContextManager[None]:
         lock = super().lock(path, timeout_s)
-        return _GatedLock(self._gates, lock, path, timeout_s) if self._is_in_hub_thread else lock
+        return self._queued(lock, path, timeout_s) if green.is_in_pool() else lock
 
-
-class _GatedLock:
-    __slots__ = ("_gates", "_lock", "_path", "_timeout_s")
-
-    def __init__(self, gates: Gates, lock: AbstractContextManager[None], path: str, timeout_s: float) -> None:
-        self._gates = gates
-        self._lock = lock
-        self._path = path
-        self._timeout_s = timeout_s
-
-    def __enter__(self) -> None:
-        self._gates.enter(self._path, self._timeout_s)
+    @contextmanager
+    def _queued(self, lock: AbstractContextManager[None], path: str, timeout_s: float) -> Iterator[None]:
+        """The threads of one process queue for a lock, so that they do not poll for one that another of them holds."""
+        with self._queues_lock:
+            queue = self._queues.get(path)
+            if queue is None:
+                queue = self._queues[path] = _Queue()
+        if not queue.lock.acquire(blocking=False):
+            green.release_hub()
+            if not queue.lock.acquire(timeout=timeout_s):
+                raise LockTimeout(path, timeout_s)
         try:
-            self._lock.__enter__()
-        except BaseException:
-            self._gates.leave(self._path)
-            raise
-
-    def __exit__(self, *_: object) -> None:
-        try:
-            self._lock.__exit__(None, None, None)
+            with lock:
+                yield
         finally:
-            self._gates.leave(self._path)
+            queue.lock.release()
+
+
+class _Queue:
+    """Exists while a thread holds or waits for the lock of its path."""
+
+    __slots__ = ("lock", "__weakref__")
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+
+
+def _pause(seconds: float) -> None:
+    if green.is_in_pool():
+        green.release_hub()
+        time.sleep(seconds)
+    else:
+        green.sleep(seconds)

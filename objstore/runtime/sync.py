@@ -1,187 +1,92 @@
-"""fsync without a native thread: Linux's asynchronous I/O carries it out, an eventfd says when it is done.
+"""Several fsyncs at once from one thread, through Linux's asynchronous I/O.
 
-A sync is what an acknowledged write waits for. A native thread that waits instead must win the interpreter's lock back
-from the hub after every system call: under load a PUT of 4 KiB lost most of its time there. The kernel needs no
-interpreter, and takes several syncs in one call.
-
-Where the kernel does not do it (before 4.18, or forbidden) a few native threads do, one sync each.
+Files and directories that are synced at the same time share one commit of the journal and one flush of the disk's
+cache. One after the other, each needs its own. Where the kernel does not offer this (before 4.18, or forbidden), they
+are synced in turn.
 """
 
 from __future__ import annotations
 
 import ctypes
-import itertools
-import logging
+import errno
 import os
 import platform
 import struct
 from collections.abc import Sequence
-from typing import Any
-
-from objstore.runtime import green
 
 __all__ = ["sync_all"]
 
 _CALLS = {"x86_64": (206, 209, 208), "aarch64": (0, 2, 4)}
 """Numbers of io_setup, io_submit and io_getevents."""
-_UNDER_WAY = 256
-"""Syncs at once in one process; the kernel counts them against fs.aio-max-nr."""
-_AT_ONCE = 16
-"""Syncs in one call, completions taken in one call."""
-_FSYNC, _FDATASYNC = 2, 3
-_NOTIFY_EVENTFD = 1
+_AT_ONCE = 8
+"""Syncs in one call. The kernel counts them against fs.aio-max-nr for each context."""
+_FSYNC = 2
 _BLOCK = struct.Struct("<QIiHhIQQqQII")
 """struct iocb: data, key, rw_flags, opcode, priority, fd, buf, nbytes, offset, reserved, flags, eventfd."""
 _EVENT = struct.Struct("<QQqq")
 """struct io_event: data, iocb, result, second result."""
-_log = logging.getLogger("objstore.sync")
-# The calls below never wait: giving the interpreter's lock away for one would cost more than the call.
-_libc = ctypes.PyDLL(None)
-_NOW = ctypes.c_long(0)
+# io_submit only queues the syncs: giving the interpreter's lock away for it would cost more than the call.
+_quick = ctypes.PyDLL(None).syscall
+_blocking = ctypes.CDLL(None, use_errno=True).syscall
 _COUNTS = [ctypes.c_long(count) for count in range(_AT_ONCE + 1)]
-_threads = green.ThreadPool(8)
+_idle: list[_Context] = []
+"""Contexts that no thread uses now. There are never more than threads have synced at one time."""
 
 
-def sync_all(fds: Sequence[int], *, data_only: bool = False) -> None:
-    """Make open files and directories durable, all at once, while other green threads run. data_only: as fdatasync.
-
-    Raises OSError. Whoever is killed while waiting may close the descriptors: the kernel keeps the files.
-    """
-    if not fds:
-        return
-    for fd in _Kernel.of_this_process().sync(fds, data_only):
-        _threads.run(os.fdatasync if data_only else os.fsync, fd)
-
-
-class _Batch:
-    """What one green thread waits for. left: syncs that have not ended, or not begun."""
-
-    __slots__ = ("waiter", "fds", "operation", "left", "refused", "code")
-
-    def __init__(self, waiter: Any, fds: Sequence[int], operation: int) -> None:
-        self.waiter = waiter
-        self.fds = fds
-        self.operation = operation
-        self.left = len(fds)
-        self.refused: list[int] = []
-        self.code = 0
+def sync_all(fds: Sequence[int]) -> None:
+    """Make open files and directories durable. Blocks. Raises OSError."""
+    left = list(fds)
+    if len(left) > 1:
+        try:
+            context = _idle.pop()
+        except IndexError:
+            context = _Context()
+        try:
+            while len(left) > 1 and (count := context.sync(left[:_AT_ONCE])):
+                del left[:count]
+        finally:
+            if not context.under_way:
+                _idle.append(context)
+    for fd in left:
+        os.fsync(fd)
 
 
-class _Kernel:
-    """The context of this process: what is under way, by the number of its batch.
-
-    What all green threads of one turn of the hub ask for leaves in one call: each call wakes a thread of the kernel,
-    which takes this one's place on the processor.
-    """
-
-    _instance: _Kernel | None = None
+class _Context:
+    """An AIO context, used by one thread at a time. under_way: syncs whose completion has not been collected."""
 
     def __init__(self) -> None:
-        self._context = ctypes.c_ulong(0)
-        self._setup, self._submit, self._get = (
-            ctypes.c_long(call) for call in _CALLS.get(platform.machine(), (0,) * 3)
-        )
-        self._numbers = itertools.count(1)
-        self._asked: list[_Batch] = []
-        self._batches: dict[int, _Batch] = {}
-        self._eventfd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        self._id = ctypes.c_ulong(0)
+        setup, self._submit, self._get = (ctypes.c_long(call) for call in _CALLS.get(platform.machine(), (0,) * 3))
         self._blocks = ctypes.create_string_buffer(_BLOCK.size * _AT_ONCE)
         base = ctypes.addressof(self._blocks)
         self._pointers = (ctypes.c_void_p * _AT_ONCE)(*(base + _BLOCK.size * index for index in range(_AT_ONCE)))
         self._events = ctypes.create_string_buffer(_EVENT.size * _AT_ONCE)
-        self.is_usable = platform.machine() in _CALLS and self._set_up()
-        if self.is_usable:
-            green.on_readable(self._eventfd, self._reap)
+        self._is_usable = platform.machine() in _CALLS and _quick(setup, _COUNTS[_AT_ONCE], ctypes.byref(self._id)) == 0
+        self.under_way = 0
 
-    @classmethod
-    def of_this_process(cls) -> _Kernel:
-        instance = cls._instance
-        if instance is None:
-            instance = cls._instance = cls()
-        return instance
+    def sync(self, fds: Sequence[int]) -> int:
+        """How many of the descriptors the kernel has taken, from the first on; these are durable. Raises OSError."""
+        taken = self.under_way = self._begin(fds) if self._is_usable else 0
+        code = 0
+        while self.under_way:
+            wanted = _COUNTS[self.under_way]
+            count = _blocking(self._get, self._id, wanted, wanted, self._events, None)
+            if count < 0:
+                if (number := ctypes.get_errno()) != errno.EINTR:
+                    raise OSError(number, os.strerror(number))
+                continue
+            self.under_way -= count
+            for index in range(count):
+                code = max(code, -_EVENT.unpack_from(self._events, index * _EVENT.size)[2])
+        if code:
+            raise OSError(code, os.strerror(code))
+        return taken
 
-    @classmethod
-    def forget(cls) -> None:
-        """A child has no part in its parent's context."""
-        cls._instance = None
-
-    def _set_up(self) -> bool:
-        return bool(_libc.syscall(self._setup, ctypes.c_long(_UNDER_WAY), ctypes.byref(self._context)) == 0)
-
-    def sync(self, fds: Sequence[int], data_only: bool) -> Sequence[int]:
-        """The descriptors that the kernel did not take; the others are durable now. Raises OSError."""
-        if not self.is_usable:
-            return fds
-        if not self._asked:
-            green.call_after(0, self._submit_asked)
-        batch = _Batch(green.current(), fds, _FDATASYNC if data_only else _FSYNC)
-        self._asked.append(batch)
-        try:
-            green.park()
-        finally:
-            # A killed waiter leaves its syncs running; nobody hears of them.
-            batch.waiter = None
-        if batch.code:
-            raise OSError(batch.code, os.strerror(batch.code))
-        return batch.refused
-
-    def _submit_asked(self) -> None:
-        """Runs in the hub: begin the syncs that were asked for since the last turn."""
-        asked, self._asked = self._asked, []
-        queue: list[tuple[int, int, int]] = []
-        for batch in asked:
-            # Whoever was killed meanwhile has closed its descriptors.
-            if batch.waiter is not None:
-                number = next(self._numbers)
-                self._batches[number] = batch
-                queue += [(number, batch.operation, fd) for fd in batch.fds]
-        for start in range(0, len(queue), _AT_ONCE):
-            some = queue[start : start + _AT_ONCE]
-            for number, _, fd in some[self._begin(some) :]:
-                self._batches[number].refused.append(fd)
-                self._finished(number, 0)
-
-    def _begin(self, syncs: Sequence[tuple[int, int, int]]) -> int:
-        """Hand (number, operation, descriptor) to the kernel; how many of them it has taken."""
-        for index, (number, operation, fd) in enumerate(syncs):
-            _BLOCK.pack_into(
-                self._blocks, index * _BLOCK.size,
-                number, 0, 0, operation, 0, fd, 0, 0, 0, 0, _NOTIFY_EVENTFD, self._eventfd,
-            )  # fmt: skip
-        return max(0, int(_libc.syscall(self._submit, self._context, _COUNTS[len(syncs)], self._pointers)))
-
-    def _reap(self) -> None:
-        """Runs in the hub: wake every waiter whose last sync is done."""
-        try:
-            os.eventfd_read(self._eventfd)
-        except BlockingIOError:
-            return
-        count = _AT_ONCE
-        while count == _AT_ONCE:
-            count = _libc.syscall(self._get, self._context, _NOW, _COUNTS[_AT_ONCE], self._events, None)
-            # Waking runs other code, which may well come back here for more: all is taken out before.
-            for number, _, result, _ in list(
-                _EVENT.iter_unpack(ctypes.string_at(self._events, _EVENT.size * max(count, 0)))
-            ):
-                self._finished(number, result)
-
-    def _finished(self, number: int, result: int) -> None:
-        batch = self._batches[number]
-        batch.left -= 1
-        if result < 0:
-            batch.code = -result
-        if batch.left:
-            return
-        del self._batches[number]
-        if batch.waiter is None:
-            return
-        try:
-            batch.waiter.switch()
-        except (KeyboardInterrupt, SystemExit):
-            raise
-        except BaseException as error:
-            # A spawned waiter that ends with an error raises it here, in its parent. Its Task has it for whoever joins.
-            _log.debug("a task ended with %r", error)
+    def _begin(self, fds: Sequence[int]) -> int:
+        for index, fd in enumerate(fds):
+            _BLOCK.pack_into(self._blocks, index * _BLOCK.size, 0, 0, 0, _FSYNC, 0, fd, 0, 0, 0, 0, 0, 0)
+        return max(0, int(_quick(self._submit, self._id, _COUNTS[len(fds)], self._pointers)))
 
 
-os.register_at_fork(after_in_child=_Kernel.forget)
+# A child has no part in its parent's contexts.
+os.register_at_fork(after_in_child=_idle.clear)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import stat
 import uuid
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property
@@ -217,7 +218,7 @@ class DiskEngine:
     ) -> dict[str, str]:
         layout = self._layout(device)
         directory = layout.partition(policy_index, partition)
-        if not _is_partition(partition) or not os.path.isdir(directory):
+        if not _is_partition(partition) or not _is_directory(device, directory):
             return {}
         with disk_errors(device):
             return PartitionHashes(self._fs, directory).current(
@@ -234,7 +235,7 @@ class DiskEngine:
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         directory = self._layout(device).partition(policy_index, partition)
-        if suffixes and _is_partition(partition) and os.path.isdir(directory):
+        if suffixes and _is_partition(partition) and _is_directory(device, directory):
             with disk_errors(device):
                 PartitionHashes(self._fs, directory).invalidate(suffixes)
 
@@ -302,6 +303,15 @@ class DiskEngine:
     def _hash_of(self, name: str) -> str:
         parts = name.split("/", 3)[1:]
         return self._secrets.hash_path(*parts) if len(parts) == 3 else ""
+
+
+def _is_directory(device: str, path: str) -> bool:
+    """Unlike os.path.isdir, this does not report a partition as missing when the drive fails to read it."""
+    with disk_errors(device):
+        try:
+            return stat.S_ISDIR(os.stat(path).st_mode)
+        except (FileNotFoundError, NotADirectoryError):
+            return False
 
 
 def _is_partition(text: str) -> bool:

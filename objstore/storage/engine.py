@@ -125,7 +125,7 @@ class Writer(Protocol):
 
     @property
     def ends_quickly(self) -> bool:
-        """Whether commit() is short work: little is left to bring to the disk, and there was nothing of the object's
+        """Whether commit() is quick: little is left to bring to the disk, and there was nothing of the object's
         name when the upload began, for to remove what is large takes long."""
 
     def write(self, data: bytes | memoryview) -> None:

@@ -342,7 +342,22 @@ def _install_threads() -> None:
         HOST.hub.schedule_call_global(HOST.random.choice(HOST.threads_latency_s), begin)
         return job
 
+    def start_holding(pool: Any, function: Callable[[], Any], hold_s: float) -> Any:
+        """Short work runs in the caller's green thread; the simulated disk has it wait for syncs."""
+        job = green.Job(pool, function, ())
+        job.run()
+        if job.error is not None and not isinstance(job.error, Exception):
+            raise job.error
+        job.is_done = True
+        return job, True
+
     green.ThreadPool.start = start
+    green.ThreadPool.start_holding = start_holding
+
+    from objstore.runtime import drive_health
+
+    # Circuit breakers belong to a process, and here all processes would share them.
+    drive_health.Drives.find = lambda drives, path: None
 
 
 def _install_sweeps() -> None:

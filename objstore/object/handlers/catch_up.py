@@ -57,15 +57,15 @@ class CatchUpHandler:
         path = self._places.path(device, subject.policy_index, subject.partition)
         hashes = partial(context.engine.hashes, device, subject.policy_index, subject.partition, relist=True)
         try:
-            local = threads.run(device, hashes)
+            local = threads.read(device, hashes)
             if not local:
                 return True
             remote = self._calls.suffix_hashes(node, subject.policy_index, subject.partition)
             if isinstance(remote, NodeFailure):
                 return False
             wanting = differing(local, remote.by_suffix)
-            replicas = [each for suffix in wanting for each in threads.run(device, inventory, path, suffix)]
-            if len(replicas) > SMALL_OBJECTS or threads.run(device, body_bytes, path, replicas) > SMALL_BYTES:
+            replicas = [each for suffix in wanting for each in threads.read(device, inventory, path, suffix)]
+            if len(replicas) > SMALL_OBJECTS or threads.read(device, body_bytes, path, replicas) > SMALL_BYTES:
                 return False
             if not replicas:
                 return True

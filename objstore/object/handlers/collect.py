@@ -8,6 +8,7 @@ aside, and the answer ends there.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 
 from objstore.core.errors import DomainError
@@ -16,7 +17,7 @@ from objstore.http.body import Sink
 from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.object.body import Quarantine, send_checked, verified_bytes, verified_into
+from objstore.object.body import Quarantine, send_checked, verified_bytes
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.read import body_checker, set_aside
 from objstore.runtime.turns import Turns
@@ -47,20 +48,22 @@ class CollectHandler:
         device = request.backend_path(2, 2).device
         index = self._context.policy_index(request)
         wanted = parse_question(request.body.read(QUESTION_BYTES))
+        threads = self._context.threads
+        if total_bytes(wanted) <= HELD_BYTES:
+            return _at_once(*threads.read_short(device, self._read, device, index, wanted))
+        found = threads.open_short(device, partial(self._open_all, device, index, wanted), _close)
+        return _one_by_one(device, found, self._context, self._quarantine)
+
+    def _open_all(self, device: str, index: int, wanted: Sequence[Wanted]) -> Found:
+        """In a thread of the drive."""
         found: list[StoredObject | None] = []
         try:
-            turns = Turns()  # Opening files may wait for a disk.
             for each in wanted:
                 found.append(self._opened(device, index, each))
-                turns.give()
-            if total_bytes(wanted) > HELD_BYTES:
-                return _one_by_one(found, self._context, self._quarantine)
-            response = _at_once(*self._read(found))
         except BaseException:
             _close(found)
             raise
-        _close(found)
-        return response
+        return found
 
     def _opened(self, device: str, index: int, wanted: Wanted) -> StoredObject | None:
         """The object, if it is the one that is wanted and no more than its body."""
@@ -82,23 +85,17 @@ class CollectHandler:
         stored.close()
         return None
 
-    def _read(self, found: Found) -> tuple[list[bool], bytearray]:
-        """Which bodies are right, and those, read into one piece of memory."""
-        data = bytearray(sum(stored.size for stored in found if stored is not None))
-        are_here, position = [], 0
-        for stored in found:
-            is_here = stored is not None
-            if stored is not None:
-                end = position + stored.size
-                try:
-                    with memoryview(data) as whole, whole[position:end] as view:
-                        checker = body_checker(self._context, stored)
-                        verified_into(view, stored, checker, self._context.threads, self._quarantine)
-                    position = end
-                except (DomainError, OSError):
-                    is_here = False
-            are_here.append(is_here)
-        del data[position:]
+    def _read(self, device: str, index: int, wanted: Sequence[Wanted]) -> tuple[list[bool], bytearray]:
+        """In a thread of the drive: which bodies are here and right, and those in one piece of memory."""
+        are_here, data = [], bytearray()
+        for each in wanted:
+            body = None
+            if (stored := self._opened(device, index, each)) is not None:
+                with stored, suppress(DomainError, OSError):
+                    checker = body_checker(self._context, stored)
+                    body = verified_bytes(stored, checker, self._context.threads, self._quarantine)
+                    data += body
+            are_here.append(body is not None)
         return are_here, data
 
 
@@ -106,10 +103,10 @@ def _at_once(are_here: list[bool], data: bytearray) -> Response:
     return Response(HTTPStatus.OK, _headers(are_here, len(data)), _Gathered(data))
 
 
-def _one_by_one(found: Found, context: ObjectContext, quarantine: Quarantine) -> Response:
+def _one_by_one(device: str, found: Found, context: ObjectContext, quarantine: Quarantine) -> Response:
     are_here = [stored is not None for stored in found]
     length = sum(stored.size for stored in found if stored is not None)
-    return Response(HTTPStatus.OK, _headers(are_here, length), _OneByOne(found, context, quarantine))
+    return Response(HTTPStatus.OK, _headers(are_here, length), _OneByOne(device, found, context, quarantine))
 
 
 def _headers(are_here: list[bool], length: int) -> dict[str, str]:
@@ -142,13 +139,14 @@ class _OneByOne:
     """A TransferBody of open objects, each checked before it is sent. Raises Corrupt before the first that is damaged:
     the answer is cut there."""
 
-    def __init__(self, found: Found, context: ObjectContext, quarantine: Quarantine) -> None:
+    def __init__(self, device: str, found: Found, context: ObjectContext, quarantine: Quarantine) -> None:
+        self._device = device
         self._found = found
         self._context = context
         self._quarantine = quarantine
 
     def transfer(self, sink: Sink) -> None:
-        turns = Turns()  # Opening files may wait for a disk.
+        turns = Turns()
         for stored in filter(None, self._found):
             checker = body_checker(self._context, stored)
             send_checked(sink, stored, checker, self._context.threads, self._quarantine)
@@ -160,4 +158,4 @@ class _OneByOne:
             yield verified_bytes(stored, checker, self._context.threads, self._quarantine)
 
     def close(self) -> None:
-        _close(self._found)
+        self._context.threads.release(self._device, partial(_close, self._found))

@@ -34,10 +34,7 @@ class DeleteHandler:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)
-        vote = self._context.vote(address)
-        stored = self._context.engine.open(address)
-        if not isinstance(stored, Absent):
-            stored.close()
+        vote, stored = self._context.stat(address)
         refusal = self._refusal(address, stored, timestamp, if_delete_at_s)
         if refusal is not None:
             if isinstance(stored, Absent) and stored.timestamp == timestamp:

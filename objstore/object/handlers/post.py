@@ -46,11 +46,11 @@ class PostHandler:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         delete_at_s = parse_delete_at(request, timestamp)
-        own = self._context.vote(address) | self._context.primaries(address)
-        stored = self._context.engine.open(address)
+        primaries = self._context.primaries(address)
+        vote, stored = self._context.stat(address)
+        own = vote | primaries
         if isinstance(stored, Absent):
             return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
-        stored.close()
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
             return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
         content_type, typed_at = _content_type(request, stored, timestamp)

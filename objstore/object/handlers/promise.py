@@ -15,7 +15,7 @@ from objstore.object.withdrawals import Withdrawals
 from objstore.runtime import green
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.promises import HELD_S
-from objstore.wire.promise import Order, is_withdrawn, seen_in, unkept_headers
+from objstore.wire.promise import Order, Unkept, is_withdrawn, seen_in, unkept_headers
 from objstore.wire.times import PRIMARIES, TO, devices_in
 
 T = TypeVar("T")
@@ -56,12 +56,15 @@ class PromiseHandler:
             context.threads.run_short(address.device, context.engine.withdraw, address, stamp)
         else:
             context.threads.run_short(address.device, context.engine.promise, address, stamp, *seen_in(request.header))
-            own |= unkept_headers(each for each in context.engine.unkept(address) if not each.is_held)
+            own |= unkept_headers(each for each in self._unkept(address) if not each.is_held)
         return Response(HTTPStatus.NO_CONTENT, own)
 
     def _survey(self, address: ObjectAddress) -> Response:
         # First: a write gets its name before its promise goes, so that one of the two is found.
-        unkept = unkept_headers(self._context.engine.unkept(address))
+        unkept = unkept_headers(self._unkept(address))
         response = how_new(self._context, address)
         response.headers |= unkept
         return response
+
+    def _unkept(self, address: ObjectAddress) -> list[Unkept]:
+        return self._context.threads.read_short(address.device, self._context.engine.unkept, address)

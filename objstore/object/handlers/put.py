@@ -74,13 +74,14 @@ class PutHandler:
         upload = self._parse(request)
         if upload is None:
             return plain(HTTPStatus.LENGTH_REQUIRED, "Missing Content-Length header")
-        vote = self._context.vote(upload.address)
-        replaced = self._check_existing(request, upload)
+        vote, stored = self._context.stat(upload.address)
+        replaced = self._check_existing(request, upload, stored)
         if isinstance(replaced, Response):
             return replaced
         if upload.length is None or upload.length >= self._context.settings.network_chunk_size:
             # What is shorter is taken in and refused when it is to be stored.
-            self._context.engine.check_room(upload.address.device, upload.length or 0)
+            device = upload.address.device
+            self._context.threads.read_short(device, self._context.engine.check_room, device, upload.length or 0)
         body = _Body(self._context, request, upload, replaced.later)
         with self._context.change(request, upload.address.device) as change:
             with body.intake:
@@ -127,24 +128,20 @@ class PutHandler:
             length = object_length(request.header)
         return _Upload(path, address, timestamp, content_type, length, delete_at_s)
 
-    def _check_existing(self, request: Request, upload: _Upload) -> _Replaced | Response:
+    def _check_existing(self, request: Request, upload: _Upload, stored: StoredObject | Absent) -> _Replaced | Response:
         """Refuse what the stored state forbids. Raises Conflict when what is there is as new as the upload."""
-        stored = self._context.engine.open(upload.address)
         if isinstance(stored, Absent):
             if stored.timestamp is not None and stored.timestamp >= upload.timestamp:
                 raise Conflict(upload.address.name, stored.timestamp)
             return _Replaced()
-        with stored:
-            if self._is_unwanted(request, stored):
-                return plain(HTTPStatus.PRECONDITION_FAILED, "The object exists")
-            if stored.data_timestamp == upload.timestamp:
-                return refused(
-                    Conflict(upload.address.name, upload.timestamp), self._report_again(request, upload, stored)
-                )
-            if stored.data_timestamp > upload.timestamp:
-                raise Conflict(upload.address.name, stored.data_timestamp)
-            is_later = stored.timestamp > upload.timestamp
-            return _Replaced(stored.delete_at_s, {LATER: stored.timestamp.internal} if is_later else {})
+        if self._is_unwanted(request, stored):
+            return plain(HTTPStatus.PRECONDITION_FAILED, "The object exists")
+        if stored.data_timestamp == upload.timestamp:
+            return refused(Conflict(upload.address.name, upload.timestamp), self._report_again(request, upload, stored))
+        if stored.data_timestamp > upload.timestamp:
+            raise Conflict(upload.address.name, stored.data_timestamp)
+        is_later = stored.timestamp > upload.timestamp
+        return _Replaced(stored.delete_at_s, {LATER: stored.timestamp.internal} if is_later else {})
 
     def _is_unwanted(self, request: Request, stored: StoredObject) -> bool:
         """Whether If-None-Match forbids to replace this object; an expired one may be replaced."""

@@ -28,6 +28,7 @@ from objstore.object.body import (
 from objstore.object.context import ObjectContext
 from objstore.peers.local_objects import object_headers
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
+from objstore.storage.layout import ObjectAddress
 from objstore.wire.object_read import absence, compared_etag, is_sent_whole, opens_expired
 
 
@@ -40,20 +41,26 @@ class ReadHandler:
 
     def __call__(self, request: Request) -> Response:
         _, address = self._context.locate(request)
-        own = self._context.vote(address) | self._context.primaries(address)
+        primaries = self._context.primaries(address)
+        read = partial(self._read, request, address)
+        vote, found = self._context.threads.open_short(address.device, read, _close_found)
+        found.headers |= vote | primaries
+        return found
+
+    def _read(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
+        """In a thread of the drive, so that a small object costs one change of threads."""
+        vote = self._context.vote(address)
         stored = self._context.engine.open(address)
         if isinstance(stored, Absent):
-            return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
+            return vote, plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
         try:
             response = self._answer(request, stored)
         except BaseException:
             stored.close()
             raise
-        if own:
-            response.headers |= own
         if isinstance(response.body, bytes):
             stored.close()
-        return response
+        return vote, response
 
     def _answer(self, request: Request, stored: StoredObject) -> Response:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
@@ -89,9 +96,8 @@ class ReadHandler:
             return Response(HTTPStatus.OK, headers)
         checker = body_checker(self._context, stored)
         if TINY_BYTES < stored.size <= SMALL_BYTES and stored.body.fd is not None:
-            if checker.checks_anything:
-                check_whole(stored, checker, self._context.threads, self._quarantine)
-            return Response(HTTPStatus.OK, headers, SpanBody(stored, Span(0, stored.size)))
+            check_whole(stored, checker, self._context.threads, self._quarantine)
+            return Response(HTTPStatus.OK, headers, SpanBody(stored, Span(0, stored.size), self._context.threads))
         if stored.size <= SMALL_BYTES:
             return Response(
                 HTTPStatus.OK, headers, verified_bytes(stored, checker, self._context.threads, self._quarantine)
@@ -100,7 +106,7 @@ class ReadHandler:
         if checker.checks_anything:
             body = VerifiedBody(stored, checker, self._context.threads, self._quarantine)
         else:
-            body = SpanBody(stored, Span(0, stored.size))
+            body = SpanBody(stored, Span(0, stored.size), self._context.threads)
         return Response(HTTPStatus.OK, headers, self._cached(request, stored, body))
 
     def _partial(self, stored: StoredObject, headers: dict[str, str], spans: tuple[Span, ...]) -> Response:
@@ -109,18 +115,16 @@ class ReadHandler:
             body = b"<html><h1>Requested Range Not Satisfiable</h1></html>"
             return Response(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, headers, body)
         if stored.size <= SMALL_BYTES:
-            checker = BodyChecker(stored, may_use_md5=False)
-            if checker.checks_anything:
-                check_whole(stored, checker, self._context.threads, self._quarantine)
+            check_whole(stored, BodyChecker(stored, may_use_md5=False), self._context.threads, self._quarantine)
         if len(spans) == 1:
             span = spans[0]
             headers["content-range"] = span.content_range(stored.size)
             headers[CONTENT_LENGTH] = str(span.size)
-            return Response(HTTPStatus.PARTIAL_CONTENT, headers, SpanBody(stored, span))
+            return Response(HTTPStatus.PARTIAL_CONTENT, headers, SpanBody(stored, span, self._context.threads))
         framing = ranges.multipart(spans, stored.size, headers.get(CONTENT_TYPE, ""), os.urandom(16).hex())
         headers[CONTENT_TYPE] = framing.content_type
         headers[CONTENT_LENGTH] = str(framing.content_length)
-        return Response(HTTPStatus.PARTIAL_CONTENT, headers, MultipartBody(stored, framing))
+        return Response(HTTPStatus.PARTIAL_CONTENT, headers, MultipartBody(stored, framing, self._context.threads))
 
     def _cached(
         self, request: Request, stored: StoredObject, body: VerifiedBody | SpanBody
@@ -129,7 +133,14 @@ class ReadHandler:
         if stored.size <= settings.keep_cache_size or settings.keep_cache_private:
             return body
         is_private = request.header("x-auth-token") is not None or request.header("x-storage-token") is not None
-        return CacheDroppingBody(body, stored) if is_private else body
+        return CacheDroppingBody(body, stored, self._context.threads) if is_private else body
+
+
+def _close_found(found: tuple[dict[str, str], Response]) -> None:
+    """Close the object of a response that will not be sent."""
+    body = found[1].body
+    if isinstance(body, VerifiedBody | SpanBody | MultipartBody | CacheDroppingBody):
+        body.close()
 
 
 def body_checker(context: ObjectContext, stored: StoredObject) -> BodyChecker:
@@ -139,7 +150,7 @@ def body_checker(context: ObjectContext, stored: StoredObject) -> BodyChecker:
 def set_aside(context: ObjectContext, stored: StoredObject, problem: str) -> None:
     """Quarantine what is damaged, if it is still there, and say so."""
     address = stored.address
-    where = context.engine.quarantine(address, stored.data_timestamp)
+    where = context.threads.run_short(address.device, context.engine.quarantine, address, stored.data_timestamp)
     context.logger.error(
         "device=%s partition=%s name=%r: quarantined to %s: %s",
         address.device, address.partition, address.name, where, problem,

@@ -40,7 +40,7 @@ class ReplicateHandler:
                 # From before: of a change that comes while we look, the next question shall show that it came.
                 (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
                 headers[stamps.STAMP] = stamp.hex()
-            value = threads.run(
+            value = threads.read(
                 path.device, partial(engine.hashes, relist=True), path.device, policy_index, path.partition
             )
             if not value and is_partition(path.partition):
@@ -56,11 +56,11 @@ class ReplicateHandler:
     def _summaries(self, request: Request, device: str, policy_index: int) -> Response:
         context = self._context
         asked = summaries.parse_question(request.body.read(summaries.QUESTION_BYTES + 1))
-        found = context.threads.run(
+        found = context.threads.read(
             device, summarise, context.engine, self._places, context.clock, device, policy_index, asked
         )
         return Response(HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.answer(found.values()))
 
     def _stamps(self, device: str, policy_index: int, partitions: Sequence[int]) -> list[bytes]:
         now_s = self._context.clock.now().seconds
-        return self._context.threads.run(device, self._places.stamps, device, policy_index, partitions, now_s)
+        return self._context.threads.read(device, self._places.stamps, device, policy_index, partitions, now_s)

@@ -14,8 +14,8 @@ from objstore.core.errors import (
     ClientDisconnected,
     ClientTooSlow,
     Conflict,
+    DeviceUnavailable,
     DomainError,
-    InsufficientStorage,
     Promised,
 )
 from objstore.http.body import RequestBody
@@ -109,18 +109,13 @@ class SsyncHandler:
             self._sessions -= not session.purpose.is_urgent
 
     def _lock(self, session: _Session, stack: ExitStack) -> None:
-        settings = self.context.settings
-        stack.enter_context(
-            self.places.receiving(
-                session.device, settings.replication_concurrency_per_device, settings.replication_lock_timeout
-            )
-        )
+        settings, device = self.context.settings, session.device
+        timeout_s = settings.replication_lock_timeout
+        slot = self.places.receiving(device, settings.replication_concurrency_per_device, timeout_s)
+        stack.enter_context(self.context.threads.holding(device, slot))
         if is_partition(session.partition):
-            stack.enter_context(
-                self.places.replicating(
-                    session.device, session.policy_index, session.partition, settings.replication_lock_timeout
-                )
-            )
+            lock = self.places.replicating(device, session.policy_index, session.partition, timeout_s)
+            stack.enter_context(self.context.threads.holding(device, lock))
 
     def _missing(self, session: _Session, body: RequestBody) -> list[str]:
         """What is wanted of all that is offered."""
@@ -148,7 +143,7 @@ class SsyncHandler:
     def _look(self, session: _Session, offers: list[Offer]) -> list[Wanted]:
         path = self.places.path(session.device, session.policy_index, session.partition)
         hashes = [offer.hash_hex for offer in offers]
-        found = self.context.threads.run(session.device, live_sets, path, hashes)
+        found = self.context.threads.read(session.device, live_sets, path, hashes)
         wanted = [wanted_of(offer, live) for offer, live in zip(offers, found, strict=True)]
         if session.purpose.is_confirming:
             stored = [offer for offer, want in zip(offers, wanted, strict=True) if want is None]
@@ -202,7 +197,7 @@ class SsyncHandler:
             response = self.verbs[sub.method](request)
         except (ClientDisconnected, ClientTooSlow):
             raise
-        except InsufficientStorage as error:
+        except DeviceUnavailable as error:
             raise _Failed(HTTPStatus.INSUFFICIENT_STORAGE, str(error)) from None
         except Promised as error:
             return str(error)

@@ -50,8 +50,11 @@ class TimesHandler:
 
 def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
     """The answer to TIMES."""
-    headers = context.vote(address) | context.primaries(address)
-    live = context.engine.live(address)
+    primaries = context.primaries(address)
+    vote, live = context.threads.read_short(
+        address.device, lambda: (context.vote(address), context.engine.live(address))
+    )
+    headers = vote | primaries
     if live.timestamp is not None:
         headers[CHANGED] = live.timestamp.internal
     if live.data is None:
@@ -78,7 +81,7 @@ class SpreadHandler:
         targets = devices_in(request.header(TO))
         if not targets:
             raise BadRequest(f"{TO}: expected ids of devices")
-        live = context.engine.live(address)
+        live = context.threads.read_short(address.device, context.engine.live, address)
         times = times_of(live)
         level = []
         if times is not None:

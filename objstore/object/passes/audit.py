@@ -128,7 +128,7 @@ class ObjectAuditor:
         self._watchers = guarded(watchers)
         self._have_watchers_begun = False
         self._shuffle = shuffle
-        self._threads = DeviceThreads(settings.threads_per_disk)
+        self._threads = DeviceThreads(settings.threads_per_disk, devices.root)
         self._progress: dict[tuple[str, int, Mode], Progress] = {}
         self._paces: dict[tuple[str, str], Pace] = {}
         self._counts = {mode: Counter[str]() for mode in Mode}
@@ -216,8 +216,12 @@ class ObjectAuditor:
             assert address.suffix == suffix
             try:
                 self._audit(address, job.mode, counts)
-            except (OSError, DeviceUnavailable, InsufficientStorage, LockTimeout) as error:
+            except (OSError, InsufficientStorage, LockTimeout) as error:
                 self._count_error(counts, address, error)
+            except DeviceUnavailable as error:
+                self._count_error(counts, address, error)
+                self._counts[job.mode].update(counts)
+                return counts  # The partition stays due.
         self._tick(job)
         self._counts[job.mode].update(counts)
         return counts
@@ -265,8 +269,10 @@ class ObjectAuditor:
             return
         if isinstance(stored, Absent):
             return
-        with stored:
+        try:
             reason = self._judged(stored, counts)
+        finally:
+            self._threads.release(address.device, stored.close)
         if reason is not None:
             self._quarantine(stored.address, stored.data_timestamp, reason, counts)
             return

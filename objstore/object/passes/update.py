@@ -111,13 +111,16 @@ class ObjectUpdater:
     fs: Fs = field(default_factory=Fs)
     queue: ExpiryQueue | None = None
     name: str = "object-updater"
-    _threads: DeviceThreads = field(default_factory=lambda: DeviceThreads(2), init=False)
+    _threads: DeviceThreads = field(init=False)
     _paces: dict[int, Pace] = field(default_factory=dict, init=False)
     # Appended to and counted in the hub, taken from where jobs are drawn.
     _deferred: deque[SendRows] = field(default_factory=deque, init=False)
     _deferred_count: int = field(default=0, init=False)
     _deferred_until: float = field(default=0.0, init=False)
     _set_aside: int = field(default=0, init=False)
+
+    def __post_init__(self) -> None:
+        self._threads = DeviceThreads(2, self.devices.root)
 
     # Finding
 

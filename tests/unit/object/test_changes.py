@@ -1,5 +1,6 @@
 """object/changes.py: what the mark says from before a name is given until its row is safe."""
 
+import threading
 from contextlib import contextmanager
 
 import pytest
@@ -112,7 +113,7 @@ def test_who_begins_while_the_mark_is_being_made_idle_has_it_say_so_again(clock,
     class SlowMark(MemoryMark):
         def set(self, since_ns, is_idle):
             if is_idle:
-                gate.wait()
+                gate.wait(60)
             super().set(since_ns, is_idle)
 
     class Slow(MemoryEngine):
@@ -120,7 +121,7 @@ def test_who_begins_while_the_mark_is_being_made_idle_has_it_say_so_again(clock,
             self.marks.append(SlowMark([(since_ns, False)]))
             return self.marks[-1]
 
-    gate, engine = green.Future(), Slow(("sda",), clock)
+    gate, engine = threading.Event(), Slow(("sda",), clock)
     changes = OpenChanges(engine, DeviceThreads(1), clock, lambda *what: later.append(what))
     with opened(changes):
         pass

@@ -86,7 +86,7 @@ class _Noting(MemoryEngine):
         super().store(*args, **more)
 
 
-def test_a_long_upload_ends_in_a_native_thread_only_where_it_replaces_something():
+def test_a_long_upload_ends_in_a_native_thread():
     clock = SimClock()
     engine = _Noting(["sda"], clock)
     engine.threads = []
@@ -97,4 +97,4 @@ def test_a_long_upload_ends_in_a_native_thread_only_where_it_replaces_something(
             intake.copy(io.BytesIO(bytes(PAGE)))
             intake.commit(ts(second), {}, None, False)
     own = threading.get_ident()
-    assert [thread == own for thread in engine.threads] == [True, False]
+    assert [thread == own for thread in engine.threads] == [False, False]

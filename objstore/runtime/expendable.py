@@ -1,0 +1,45 @@
+"""Runs a function in a process that the command does not have to wait for.
+
+A process cannot exit while one of its threads waits for a hung disk, not even by SIGKILL, and its shell waits with it.
+A command that looks at drives therefore does so in a grandchild, which holds none of the command's descriptors.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from objstore.runtime import process
+
+
+def result_of(function: Callable[[], Any]) -> Any:
+    """What a function returns, which must be JSON. The function must not change anything: if it raises, it is called
+    again in this process so that the caller gets the error. A process with other threads does not fork, and calls it
+    itself."""
+    if threading.active_count() > 1:
+        return function()
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
+    pid = process.fork()
+    if pid == 0:
+        try:
+            if process.fork() == 0:
+                _run(function, write_fd)
+        finally:
+            os._exit(0)
+    os.close(write_fd)
+    os.waitpid(pid, 0)
+    with open(read_fd, "rb") as pipe:
+        text = pipe.read()
+    return json.loads(text) if text else function()
+
+
+def _run(function: Callable[[], Any], write_fd: int) -> None:
+    null = os.open(os.devnull, os.O_RDWR)
+    for fd in map(int, os.listdir("/proc/self/fd")):
+        if fd not in (null, write_fd):
+            os.dup2(null, fd)
+    with open(write_fd, "wb") as pipe:
+        pipe.write(json.dumps(function()).encode())

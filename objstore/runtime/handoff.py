@@ -1,0 +1,58 @@
+"""Waking another native thread without holding the interpreter's lock.
+
+A thread that is woken often takes the processor from the one that woke it. If that one still holds the interpreter's
+lock, as it does in SimpleQueue.put() and Lock.release(), the two switch back and forth: six context switches for a job
+and its result. The calls here give the lock up first, and need two.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import weakref
+from collections import deque
+from select import POLLIN, poll  # Taken now: green.patch_sockets() removes poll from the module.
+from typing import Generic, TypeVar
+
+T = TypeVar("T")
+
+_libc = ctypes.CDLL(None)
+
+
+class Mailbox(Generic[T]):
+    """An unbounded queue between native threads, on a POSIX semaphore."""
+
+    def __init__(self) -> None:
+        self._items: deque[T] = deque()
+        self._count = (ctypes.c_long * 8)()  # Larger than sem_t in glibc and musl.
+        _libc.sem_init(self._count, 0, 0)
+
+    def put(self, item: T) -> None:
+        self._items.append(item)
+        _libc.sem_post(self._count)
+
+    def get(self) -> T:
+        """Blocks until there is an item."""
+        while _libc.sem_wait(self._count) != 0:
+            continue  # Interrupted by a signal.
+        return self._items.popleft()
+
+
+class Bell:
+    """One thread waits for it with a timeout; any thread rings it."""
+
+    def __init__(self) -> None:
+        self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        weakref.finalize(self, os.close, self._fd).atexit = False
+        self._poll = poll()
+        self._poll.register(self._fd, POLLIN)
+
+    def ring(self) -> None:
+        os.eventfd_write(self._fd, 1)
+
+    def wait(self, timeout_s: float) -> bool:
+        """Whether it has rung since the last wait that returned True."""
+        if not self._poll.poll(timeout_s * 1000):
+            return False
+        os.eventfd_read(self._fd)
+        return True
