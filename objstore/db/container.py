@@ -168,7 +168,7 @@ class ContainerBroker:
 
     def state(self, *, fresh: bool = True) -> ContainerState:
         """The facts for the answer to a HEAD. Raises NotFound when there is no database."""
-        files = self.database.location.files()
+        files = self.database.files()
         if not files:
             raise NotFound(self.database.location.hash)
         epoch = epoch_of(files[-1])
@@ -185,7 +185,7 @@ class ContainerBroker:
 
         While sharding, of the database that is being retired. Raises NotFound when there is no database.
         """
-        files = self.database.location.files()
+        files = self.database.files()
         return self.database.read(
             lambda connection: read_listing(connection, selection, policy_index), path=files[0] if files else None
         )

@@ -128,7 +128,7 @@ class _Talk:
 
     def _create(self) -> Report:
         """A peer without the database."""
-        files = self.database.location.files()
+        files = self.database.files()
         if not files:
             return self.failed("the database has gone meanwhile")
         # While sharding the older file has the rows; the peer's own sharder makes the newer one.
@@ -169,7 +169,7 @@ class _Talk:
             if not self._has_rows_for_replicas():
                 # What it has goes to its shards; a replica is whole when it knows their ranges.
                 has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
-                is_settled = not has_rows and len(self.database.location.files()) == 1
+                is_settled = not has_rows and len(self.database.files()) == 1
                 return self._report(Fate.CONFIRMED if is_settled else Fate.BEHIND)
         return self._send(answer, with_file)
 
@@ -211,7 +211,7 @@ class _Talk:
         if isinstance(todo, InSync):
             return self._report(Fate.CONFIRMED)
         if isinstance(todo, SendFile):
-            current = self.database.location.current()
+            current = self.database.current()
             if with_file and current is not None:
                 sent = self._send_file(current, state.id, is_merge=True)
                 if isinstance(sent, Done):
