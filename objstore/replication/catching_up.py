@@ -18,6 +18,8 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
+from operator import call
+from typing import Any
 
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
@@ -91,9 +93,9 @@ class CatchingUp:
             return Lacking(ring, own, known.mark, sorted(self._second_round[own]), is_second_round=True)
         return None
 
-    def catch_up(self, drive: str, lacking: Lacking) -> int:
+    def catch_up(self, drive: str, lacking: Lacking, on_drive: Callable[..., Any] = call) -> int:
         """Get what is lacking, and the votes; how many partitions are left without, or await their second round.
-        Raises OSError."""
+        on_drive: calls a function with its arguments in a thread of the drive. Raises OSError."""
         left = len(lacking.partitions)
         if self._clock.monotonic() - self._ring_since_s < RING_KNOWN_S:
             return left
@@ -102,12 +104,15 @@ class CatchingUp:
         mark = lacking.mark
         for some in _pieces(lacking.partitions):
             level = self._fetched(lacking, some)
-            known = self._votes.ballot(drive)
+            known = on_drive(self._votes.ballot, drive)
             if known is None or known.mark != mark:
                 break  # Another drive stands there: what was brought was for the one before.
             if level:
-                mark = self._votes.write(
-                    self._fs, drive, replace(known, partitions=known.partitions | set(map(str, level)))
+                mark = on_drive(
+                    self._votes.write,
+                    self._fs,
+                    drive,
+                    replace(known, partitions=known.partitions | set(map(str, level))),
                 ).mark
                 self._voted_s[lacking.own] = self._clock.monotonic()
             left -= len(level)

@@ -20,6 +20,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Protocol
@@ -292,14 +293,16 @@ class DatabaseReplicator:
         if job.together is not None:
             job.together.add(stamps if counts.get("equal") else None)
             if not job.together.left:
-                (now,) = self._stamps(job.location.device_path, (job.together.partition,))
+                path = job.location.device_path
+                (now,) = self.databases.threads.read(path, self._stamps, path, (job.together.partition,))
                 job.together.conclude(now)
         return counts
 
     def _catch_up(self, job: CatchUpJob) -> Counts:
         assert self.catching_up is not None, "else there is no such job"
         try:
-            return {WITHOUT_VOTE: self.catching_up.catch_up(job.device, job.lacking)}
+            run = partial(self.databases.threads.run, self.devices.path(job.device))
+            return {WITHOUT_VOTE: self.catching_up.catch_up(job.device, job.lacking, run)}
         except OSError as error:
             self.logger.warning("job=%r problem=%r: not caught up", job.key, str(error))
             return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
@@ -311,7 +314,8 @@ class DatabaseReplicator:
             self.logger.warning("job=%r problem=%r: not replicated", job.key, failure.reason)
         for partition in job.suspects:
             # The others shall compare it, too.
-            Location(job.path, self.databases.kind.datadir, str(partition), "").note_change()
+            location = Location(job.path, self.databases.kind.datadir, str(partition), "")
+            self.databases.threads.run_short(job.path, location.note_change)
         self._changed.extend((job, partition) for partition in sorted({*found.changed, *job.suspects}))
         return {"unchanged": len(job.partitions) - len(found.changed), FAILURES: len(found.failures)}
 

@@ -22,7 +22,7 @@ from __future__ import annotations
 import logging
 import random
 from collections import Counter, deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -107,7 +107,14 @@ class CatchUpJob(Job):
     lacking: Lacking
 
 
-ReplicateJob = PartitionJob | CompareJob | SurveyJob | CatchUpJob
+@dataclass(frozen=True, slots=True)
+class OutOfService(Job):
+    """A drive of the rings that the pass has to leave out, so that it does not count as complete."""
+
+    reason: str
+
+
+ReplicateJob = PartitionJob | CompareJob | SurveyJob | CatchUpJob | OutOfService
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,6 +163,8 @@ class ObjectReplicator:
         if not any(self.here.has_any_of(ring) for ring in rings.values()):
             return  # finished() says so.
         devices = [device for device in self.places.devices.names() if scope.has_device(device)]
+        left_out = [device for device in self.places.devices.all_names() if device not in devices]
+        yield from self._out_of_service(scope, rings.values(), among=left_out)
         later: list[ReplicateJob] = []
         for policy in self.policies:
             ring = rings.get(policy.index)
@@ -172,6 +181,15 @@ class ObjectReplicator:
                 except DeviceUnavailable:
                     continue
         yield from later
+        yield from self._out_of_service(scope, rings.values(), among=devices)
+
+    def _out_of_service(self, scope: Scope, rings: Collection[Ring], among: Sequence[str]) -> Iterator[OutOfService]:
+        for device in filter(scope.has_device, among):
+            try:
+                self.threads.check(device)
+            except DeviceUnavailable as error:
+                if any(self.here.id_of(ring, device) is not None for ring in rings):
+                    yield OutOfService(device, device, str(error))
 
     def _votes_of(self, device: str, policy_index: int, ring: Ring) -> Iterator[CatchUpJob]:
         own, catching_up = self.here.id_of(ring, device), self.catching_up.get(policy_index)
@@ -261,6 +279,9 @@ class ObjectReplicator:
     # Doing
 
     def run(self, job: ReplicateJob) -> Counts:
+        if isinstance(job, OutOfService):
+            _log.warning("job=%s: not replicated: %s", job.key, job.reason)
+            return {FAILURES: 1}
         if isinstance(job, CatchUpJob):
             return self._catch_up(job)
         if isinstance(job, SurveyJob):
@@ -269,7 +290,8 @@ class ObjectReplicator:
 
     def _catch_up(self, job: CatchUpJob) -> Counts:
         try:
-            return {WITHOUT_VOTE: self.catching_up[job.policy_index].catch_up(job.device, job.lacking)}
+            run = partial(self.threads.run, job.device)
+            return {WITHOUT_VOTE: self.catching_up[job.policy_index].catch_up(job.device, job.lacking, run)}
         except OSError as error:
             _log.warning("job=%s: %s", job.key, error)
             return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
@@ -381,7 +403,8 @@ class ObjectReplicator:
     def _revert(self, job: PartitionJob, primaries: tuple[Node, ...], counts: Counter[str]) -> None:
         """A handoff: bring everything home, then remove what all primaries have."""
         counts["handoffs"] += 1
-        with self.places.replicating(job.device, job.policy_index, job.partition, _LOCK_TIMEOUT_S) as path:
+        lock = self.places.replicating(job.device, job.policy_index, job.partition, _LOCK_TIMEOUT_S)
+        with self.threads.holding(job.device, lock) as path:
             # Cleans up what is superseded or reclaimable, so that nobody is offered it.
             old = self.threads.run(job.device, self.engine.overlooked, job.device, job.policy_index, job.partition)
             self._hashes(job, old.suffixes, relist=True)
@@ -454,7 +477,8 @@ class ObjectReplicator:
         if self.memory is not None:
             for (device, policy_index), agreements in self._agreements.items():
                 with suppress(OSError):
-                    self.threads.run(device, agreements.save, self._memory_of(self.memory, device, policy_index))
+                    # The file is in the recon cache, not on the drive.
+                    self.threads.run("", agreements.save, self._memory_of(self.memory, device, policy_index))
         for policy in self.policies:
             self.rings.current(policy.index)
         if not any(self.here.has_any_of(ring) for ring in self.rings.seen.values()):

@@ -35,7 +35,7 @@ def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectRepli
     fs = GreenFs()
     engine = DiskEngine(devices, cluster.secrets, surroundings.clock, fs=fs, reclaim_age_s=settings.reclaim_age)
     places = PartitionPlaces(devices, fs)
-    threads = DeviceThreads(settings.threads_per_disk)
+    threads = DeviceThreads(settings.threads_per_disk, devices.root)
     caller = Caller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
     calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout)))
     here = Here(local_addresses(surroundings.address[0]), surroundings.address[1])
