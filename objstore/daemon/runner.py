@@ -4,6 +4,9 @@ Jobs are drawn in a native thread, some at a time, so that walking a disk stops 
 them. Between two passes lies the rest of the interval, give or take a tenth, so that the nodes of a cluster do not walk
 in step. A pass that failed wholly is tried again later and later, at most BACK_OFF_MAX_S later.
 
+A drive that is taken out of service (runtime/drive_health.py) does not hold up the others. A job that waits for it is
+left behind and counts as a failure. A search for jobs that waits for it is broken off, and begun again without it.
+
 After every pass the recon file of the daemon's kind gets what the pass says of itself, and daemons.recon an entry of
 ours under the daemon's name (`objstore status` reads it):
     {"state": "waiting", "started": 1795238410.2, "elapsed": 0.5, "jobs": 12, "failures": 0, "is_complete": true,
@@ -23,9 +26,11 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
+from objstore.core.errors import DeviceUnavailable
 from objstore.daemon import recon
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.metric_names import job_metrics
@@ -36,6 +41,7 @@ from objstore.daemon.totals import Totals
 from objstore.daemon.worker_share import WorkerShare, forgotten, merged_report
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.drive_health import DRIVES, Drive
 from objstore.runtime.metrics import Statsd
 
 DRAWN_AT_ONCE = 64
@@ -54,8 +60,11 @@ CPU_SAVED_S = 900.0
 """Processor time that was not used is kept for so long: a small node's pass is over at once, a large one's spread."""
 STOP_GRACE_S = 0.8
 """Jobs under way get so long to end when the daemon is told to stop; then they are cut off (pass_.py, rule 1)."""
+DRIVE_CHECK_S = 1.0
+"""How often the runner checks the drives while it waits for a job, or for the search for jobs."""
 
 J = TypeVar("J", bound=Job)
+T = TypeVar("T")
 _EntriesOf = Callable[[Mapping[str, Any]], Mapping[str, object]]
 _log = logging.getLogger("objstore.daemon")
 
@@ -75,7 +84,7 @@ class Schedule:
 class Runner(Generic[J]):
     """One pass of one process. uniform(low, high): where jitter comes from. statsd: who is told of every job.
     share: which disks are this process', where several do the pass; None for all. cpu_s: processor time that this
-    process has used."""
+    process has used. drives_root: the directory that holds the node's drives; None if they are not watched."""
 
     def __init__(
         self,
@@ -87,6 +96,7 @@ class Runner(Generic[J]):
         statsd: Statsd | None = None,
         share: WorkerShare | None = None,
         cpu_s: Callable[[], float] = time.process_time,
+        drives_root: str | None = None,
     ) -> None:
         self._pass = the_pass
         self._schedule = schedule
@@ -95,6 +105,9 @@ class Runner(Generic[J]):
         self._statsd = statsd
         self._share = share
         self._cpu_s = cpu_s
+        self._drives_root = drives_root
+        self._outages = 0
+        self._has_lost_drive = False
         self._cpu_pace = Pace(0.0)
         self._threads = green.ThreadPool(1)
         self._reporting = green.ThreadPool(1)
@@ -122,6 +135,8 @@ class Runner(Generic[J]):
         while not self._is_stopping:
             started = self._clock.monotonic()
             self.run_once(scope)
+            if self._has_lost_drive:
+                continue
             self._pause(
                 pause_s(
                     self._schedule.interval_s,
@@ -134,6 +149,7 @@ class Runner(Generic[J]):
     def run_once(self, scope: Scope = EVERYTHING) -> PassReport:
         """One pass over everything in scope; what came of it. Raises nothing that a pass or a job raises."""
         tally = _Tally(self._clock)
+        self._outages, self._has_lost_drive = sum(drive.outages for drive in self._drives()), False
         announcing = green.spawn(self._announce, tally)
         try:
             scope = self._narrowed(scope)
@@ -141,7 +157,9 @@ class Runner(Generic[J]):
         finally:
             announcing.kill()
         report = tally.report(is_drawn and not self._is_stopping)
-        self._ended(report, scope, has_failed_wholly=not is_drawn or tally.has_failed_wholly)
+        self._ended(
+            report, scope, has_failed_wholly=(not is_drawn or tally.has_failed_wholly) and not self._lacks_drive
+        )
         return report
 
     def stop(self) -> None:
@@ -167,8 +185,8 @@ class Runner(Generic[J]):
         if self._share is None:
             return scope
         try:
-            return self._threads.run(self._share.of, scope)
-        except OSError as error:
+            return self._search(partial(self._share.of, scope))
+        except (OSError, DeviceUnavailable) as error:
             _log.error("daemon=%s error=%s: the disks cannot be listed", self.name, error)
             return replace(scope, devices=frozenset())
 
@@ -198,9 +216,9 @@ class Runner(Generic[J]):
 
     def _draw(self, jobs: Callable[[], Iterator[J]], backlog: Backlog[J], tally: _Tally) -> bool:
         try:
-            found = self._threads.run(lambda: iter(jobs()))
+            found = self._search(lambda: iter(jobs()))
             while not self._is_stopping:
-                some, end = self._threads.run(_some_of, found, self._clock.monotonic)
+                some, end = self._search(partial(_some_of, found, self._clock.monotonic))
                 for job in some:
                     backlog.put(job)
                 if isinstance(end, StopIteration):
@@ -209,10 +227,71 @@ class Runner(Generic[J]):
                     raise end
                 if tally.is_progress_due():
                     self._tell_progress("running", tally)
+        except DeviceUnavailable as error:
+            _log.warning("daemon=%s problem=%r: the pass was broken off", self.name, str(error))
+            tally.failed()
         except Exception:  # The job boundary: the pass is incomplete, and tried again.
             _log.exception("daemon=%s: the pass was broken off while it looked for work", self.name)
             tally.failed()
         return False
+
+    def _search(self, step: Callable[[], T]) -> T:
+        """One step of the search for jobs, in a native thread. Raises DeviceUnavailable if it waits for a drive that
+        went out of service during this pass."""
+        try:
+            return self._unless_stalled(partial(self._threads.run, step), self._check_drives)
+        except DeviceUnavailable:
+            self._threads = green.ThreadPool(1)  # The other thread may never return.
+            raise
+
+    def _check_drives(self) -> None:
+        """The search walks all drives, so any of them may be the one that holds it up."""
+        drives = self._drives()
+        for drive in drives:
+            drive.suspect()
+        if sum(drive.outages for drive in drives) > self._outages and self._lacks_drive:
+            self._has_lost_drive = True
+            for drive in drives:
+                drive.check()
+
+    def _check_drive_of(self, job: J) -> None:
+        for drive in self._drives():
+            if drive.name == job.device:
+                drive.check()
+
+    def _unless_stalled(self, function: Callable[[], T], check: Callable[[], None]) -> T:
+        """Call a function in a green thread, and check() now and then while it lasts. If check() raises, the function
+        is left to end by itself: a write that has started must keep its locks and descriptors."""
+        if self._drives_root is None:
+            return function()
+        outcome = green.Future()
+
+        def call() -> None:
+            try:
+                outcome.set((function(), None))
+            except Exception as error:  # Raised below.
+                outcome.set((None, error))
+
+        task = green.spawn(call)
+        while not outcome.is_set:
+            try:
+                outcome.wait(DRIVE_CHECK_S)
+            except green.TimedOut:
+                check()
+            except BaseException:
+                task.kill()
+                raise
+        value, error = outcome.wait()
+        if error is not None:
+            raise error
+        return cast(T, value)
+
+    def _drives(self) -> list[Drive]:
+        return [] if self._drives_root is None else DRIVES.under(self._drives_root)
+
+    @property
+    def _lacks_drive(self) -> bool:
+        return any(drive.problem for drive in self._drives())
 
     def _work(self, backlog: Backlog[J], pace: Pace, tally: _Tally) -> None:
         while (job := backlog.take()) is not None:
@@ -239,7 +318,10 @@ class Runner(Generic[J]):
     def _guarded(self, job: J) -> Counts:
         self._busy += 1
         try:
-            return self._pass.run(job)
+            return self._unless_stalled(partial(self._pass.run, job), partial(self._check_drive_of, job))
+        except DeviceUnavailable as error:
+            _log.warning("daemon=%s job=%r problem=%r: not done", self.name, job.key, str(error))
+            return {FAILURES: 1}
         except Exception:  # The job boundary: one job's bug must not keep the others from being done.
             _log.exception("daemon=%s job=%r: failed", self.name, job.key)
             return {FAILURES: 1}
