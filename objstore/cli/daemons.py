@@ -31,7 +31,8 @@ from objstore.middleware.statsd import sender_of
 from objstore.ring.fileformat import RingFileError
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.drive_health import DRIVES
+from objstore.runtime.guarded_devices import GuardedDevices
 from objstore.runtime.priority import give_way
 from objstore.runtime.supervisor import CannotStart
 from objstore.runtime.worker import Program, Worker
@@ -96,7 +97,7 @@ def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
     """Of the processes of a daemon that runs by its own command: as many as its settings want, at most one per disk.
     [None] for a single process, which does everything."""
     section = _section_server_settings(plan)
-    names = Devices(section.devices, section.mount_check).all_names
+    names = GuardedDevices(section.devices, section.mount_check).all_names
     try:
         count = min(plan.settings.worker_count, len(devices_of(scope, names())))
     except OSError:
@@ -137,6 +138,8 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     """Build a daemon's pass and what runs it. Raises CannotStart: swift.conf or a ring cannot be used."""
     section = _section_server_settings(plan)
     clock = SystemClock()
+    devices = GuardedDevices(section.devices, section.mount_check)
+    DRIVES.configure(section.drive_timeout, plan.settings.recon_directory)
     factory: Callable[..., Any] | None = installed().load(DAEMON_GROUP, plan.name)
     assert factory is not None
     try:
@@ -146,7 +149,7 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
                 plan.name,
                 plan.settings,
                 cluster,
-                Devices(section.devices, section.mount_check),
+                devices,
                 (section.bind_ip, section.bind_port or ROLE_PORTS[plan.server.role]),
                 clock,
                 plan.server.ini.own_pairs_only,
@@ -158,7 +161,8 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     except RingFileError as error:
         raise CannotStart([str(error)]) from None
     statsd = sender_of(section)
-    return Runner(the_pass, _schedule(plan.settings, share.count if share else 1), clock, statsd=statsd, share=share)
+    schedule = _schedule(plan.settings, share.count if share else 1)
+    return Runner(the_pass, schedule, clock, statsd=statsd, share=share, drives_root=devices.root)
 
 
 def _schedule(settings: DaemonSettings, workers: int) -> Schedule:

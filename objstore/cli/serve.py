@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import socket
 import ssl
 import time
@@ -35,6 +36,7 @@ from objstore.middleware.recon_disks import Disks
 from objstore.middleware.request_metrics import RequestMetrics
 from objstore.middleware.statsd import sender_of
 from objstore.runtime import generations, green, leases, logs
+from objstore.runtime.drive_health import DRIVES
 from objstore.runtime.priority import Priority, take
 from objstore.runtime.supervisor import CannotStart
 from objstore.runtime.worker import Program, Worker
@@ -76,6 +78,7 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
     for problem in refused:
         _log.warning("%s", problem)
     green.patch_sockets()
+    DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
     counts = request_counts.begin(server.role, server.node)
     try:
         app, notes = build(server.ini, server.role)
@@ -124,15 +127,18 @@ def with_metrics(app: WSGIApp, server: ServerFile, counts: RequestCounts) -> WSG
     if server.role in FOR_PEOPLE:
         return app
     settings = server.settings
-    recon_cache = server.ini.pairs(DEFAULT).get(RECON_KEY) or settings.recon_cache_path
     disks = Disks(server.devices, settings.mount_check)
     node = NodeMetrics(
         server.swift_dir,
         Path(settings.cert_file) if settings.cert_file else None,
-        Storage(server.role.removesuffix("-server"), Path(recon_cache), disks),
+        Storage(server.role.removesuffix("-server"), _recon_cache(server), disks),
     )
     with_page, statsd = Metrics(app, Report(counts, node)), sender_of(settings)
     return with_page if statsd is None else RequestMetrics(with_page, statsd, server.role)
+
+
+def _recon_cache(server: ServerFile) -> Path:
+    return Path(server.ini.pairs(DEFAULT).get(RECON_KEY) or server.settings.recon_cache_path)
 
 
 def _tell_gauges(http: Server, counts: RequestCounts) -> None:
@@ -248,4 +254,6 @@ def _devices(server: ServerFile) -> str:
     """The devices of a storage server, for status: names of the directories under its `devices`."""
     if server.role in FOR_PEOPLE or not server.devices.is_dir():
         return ""
-    return ",".join(sorted(entry.name for entry in server.devices.iterdir() if entry.is_dir()))
+    # By the directory's entries alone: a stat() of a hung drive would keep the other drives from being served.
+    with os.scandir(server.devices) as entries:
+        return ",".join(sorted(entry.name for entry in entries if entry.is_symlink() or entry.is_dir()))

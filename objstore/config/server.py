@@ -80,6 +80,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "/srv/node", text, "Storage servers: the directory in which each device has its directory or mount point."
     )
     mount_check: bool = setting("yes", boolean, "Storage servers: refuse a device that is not a mount point.")
+    drive_timeout: float = setting(
+        "8",
+        decimal(1),
+        "Storage servers and daemons: seconds for which a drive may not respond before it is taken out of service "
+        "(507); a quarter of that while the node's other drives respond quickly. It comes back by itself.",
+    )
     recon_cache_path: str = setting(
         "/var/cache/swift",
         text,
