@@ -20,6 +20,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.status import status_json
 from objstore.cluster.verdict import Reason, Verdict
 from objstore.daemon.pass_ import FAILURES
+from objstore.runtime.expendable import result_of
 
 EXAMPLE = """\
 example:
@@ -95,7 +96,8 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Sourc
 
 
 def _node(directory: ClusterDirectory) -> Mapping[str, Any]:
-    return status_json(directory, ask_supervisor(directory, {"do": "status"}))
+    status: Mapping[str, Any] = result_of(partial(status_json, directory, ask_supervisor(directory, {"do": "status"})))
+    return status
 
 
 def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
@@ -103,7 +105,8 @@ def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
     from objstore.admin.cluster_report import cluster_report
 
     ask_supervisor(directory, {"do": "status"})
-    return cluster_report(directory)
+    report: Mapping[str, Any] = result_of(partial(cluster_report, directory))
+    return report
 
 
 def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mapping[str, Any]], Sequence[str]]:

@@ -52,12 +52,15 @@ from objstore.cluster.voteless import VotelessHere
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime import control
+from objstore.runtime.at_once import of_drives
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import shown
 
 T = TypeVar("T")
 _TICKS_PER_MS = 100
+DRIVES_S = 2.0
+"""How long a round, or a report of this node's state, waits for its drives."""
 _DISK_CALLS = 2
 """At the same time; the agent has a few threads more than that (cli/agent.py)."""
 ChangeUser = Callable[[UserLine], None]
@@ -143,7 +146,6 @@ class Agent:
         self._succession = Succession(directory.etc, membership, self._holder, self._installed, calls, fs)
         self._changing = threading.Lock()
         self._changing_users = threading.Lock()
-        self._settling = threading.Lock()
         self._votes_here = VotelessHere(directory, clock)
         self._disk_calls = threading.BoundedSemaphore(_DISK_CALLS)
         self._received: tuple[float, ClusterFacts] | None = None
@@ -379,14 +381,11 @@ class Agent:
         return b""
 
     def _settled(self) -> int:
-        """Asked with every round: while one look hangs at a disk, the others say that there is no evidence."""
-        me = self.membership.me
-        if me is None or not self._settling.acquire(blocking=False):
-            return 0
-        try:
-            return Settlement(self._directory, me.name, self._fs, self._clock).version()
-        finally:
-            self._settling.release()
+        """Called in every round. While a drive hangs there is no evidence."""
+        return self._of_drives(self._settled_version, 0)
+
+    def _settled_version(self, node: str) -> int:
+        return Settlement(self._directory, node, self._fs, self._clock).version()
 
     def _voteless(self) -> int:
         """Partitions that this node's drives have no vote for."""
@@ -396,16 +395,19 @@ class Agent:
         return self._of_drives(self._votes_here.unavailable, ())
 
     def _of_drives(self, look: Callable[[str], T], unknown: T) -> T:
-        """As _settled: look(name of this node), or `unknown` while an earlier look hangs."""
+        """look(name of this node), or `unknown` after DRIVES_S: a hung drive must not stop the rounds."""
         me = self.membership.me
-        if me is None or not self._settling.acquire(blocking=False):
+        if me is None:
             return unknown
-        try:
-            return look(me.name)
-        except (DomainError, ConfigError, OSError):
-            return unknown  # Status says what is wrong with these files.
-        finally:
-            self._settling.release()
+
+        def read() -> T:
+            try:
+                return look(me.name)
+            except (DomainError, ConfigError, OSError):
+                return unknown  # Status says what is wrong with these files.
+
+        key = f"{self._directory.root}: {look.__name__}"
+        return of_drives({key: read}, DRIVES_S).get(key, unknown)
 
     @contextmanager
     def _at_disks(self) -> Iterator[None]:

@@ -1,7 +1,7 @@
 """What `objstore status` knows of a cluster directory: gathered from its nodes' recon caches, disks and rings.
 
-Each node is looked at in a thread of its own: a disk that stalls costs its node's facts, not the answer. Whatever could
-not be found out within the deadline is itself a fact.
+Each node and each drive is looked at in a thread of its own, and a drive that is out of service is not touched at all.
+Whatever could not be found out within the deadline is itself a fact.
 """
 
 from __future__ import annotations
@@ -31,12 +31,15 @@ from objstore.config.errors import ConfigError
 from objstore.daemon import recon
 from objstore.ring.fileformat import RingFileError, load
 from objstore.ring.model import Ring
-from objstore.runtime.at_once import within
+from objstore.runtime import failed_drives
+from objstore.runtime.at_once import of_drives, within
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.listen import Address
 
 DEADLINE_S = 1.5
 """For all nodes together: status answers in two seconds."""
+DRIVE_SHARE = 0.8
+"""Of the deadline, what a drive may take: the rest leaves its node the time to name it."""
 _KINDS = ("account", "container", "object")
 
 Rings = Mapping[Path, Mapping[str, Ring]]
@@ -76,7 +79,7 @@ def gather(
     except ConfigError as error:
         return Facts(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
     rings = load_rings(servers)
-    asked = _questions(directory, servers, rings)
+    asked = _questions(directory, servers, rings, DRIVE_SHARE * deadline_s)
     found = within(asked, deadline_s)
     elsewhere = _of_other_nodes(directory, set(asked))
     disks = tuple(disk for each in found.values() for disk in each.disks)
@@ -101,7 +104,7 @@ def gather(
 
 
 def _questions(
-    directory: ClusterDirectory, servers: Iterable[ServerFile], rings: Rings
+    directory: ClusterDirectory, servers: Iterable[ServerFile], rings: Rings, drive_deadline_s: float
 ) -> dict[str, Callable[[], _OfNode]]:
     """By node of this machine: what finds out about its disks."""
     by_node: dict[str, list[ServerFile]] = {}
@@ -109,7 +112,7 @@ def _questions(
         by_node.setdefault(server.node, []).append(server)
     caches = recon_directories(directory)
     return {
-        node: partial(_of_node, files, caches.get(node, directory.cache(node)), rings)
+        node: partial(_of_node, files, caches.get(node, directory.cache(node)), rings, drive_deadline_s)
         for node, files in by_node.items()
     }
 
@@ -142,7 +145,7 @@ def daemon_fact(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonFact:
     )
 
 
-def _of_node(files: Sequence[ServerFile], cache: Path, rings: Rings) -> _OfNode:
+def _of_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_deadline_s: float) -> _OfNode:
     found = _OfNode()
     node = files[0].node
     for kind in _KINDS:
@@ -155,11 +158,23 @@ def _of_node(files: Sequence[ServerFile], cache: Path, rings: Rings) -> _OfNode:
             found.replication.append(ReplicationFact(node, kind, last))
     for swift_dir in sorted({server.swift_dir for server in files}):
         found.digests |= {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
-    voteless = Voteless(cache, SystemClock()).by_drive(files, rings)
+    failed, weights = failed_drives.read(cache), _weights(files, rings)
+
+    def look(path: Path, mount_check: bool) -> DiskFact:
+        fact = disk_fact(node, path, mount_check)
+        return replace(fact, voteless=Voteless(cache, SystemClock()).by_drive(files, rings, path.name)[path.name])
+
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
-        for name, weight in sorted(_weights(files, rings).items()):
-            fact = disk_fact(node, root / name, mount_check)
-            found.disks.append(replace(fact, is_drained=not weight, voteless=voteless[name]))
+        calls = {str(root / name): partial(look, root / name, mount_check) for name in weights if name not in failed}
+        facts = of_drives(calls, drive_deadline_s)
+        for name, weight in sorted(weights.items()):
+            fact = facts.get(str(root / name))
+            if name in failed:
+                fact = DiskFact(node, name, f"out of service ({failed[name]}); it comes back by itself when it works")
+            if fact is None:
+                found.unknown.append(f"{node} {name}: did not respond within {drive_deadline_s:g} s")
+            else:
+                found.disks.append(replace(fact, is_drained=not weight))
     return found
 
 

@@ -9,15 +9,20 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from objstore.cluster.change_plan import Place, Usage
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.servers import ServerFile
 from objstore.ring.model import Ring
+from objstore.runtime.at_once import of_drives
 
 PARTITIONS_SAMPLED = 8
 """Of a drive and ring."""
+DRIVE_S = 10.0
+"""How long a plan waits for the sizes of a drive."""
 ENTRIES_MAX = 20_000
 """Files and directories looked at per drive and ring: a second of a disk whose inodes are not in memory."""
 _BLOCK_BYTES = 512
@@ -25,9 +30,10 @@ _BLOCK_BYTES = 512
 
 def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Iterable[Path] = ()) -> Usage:
     """servers: storage servers of this machine. rings: by name, account, container, object, object-1 … new_drives:
-    directories that are to join. Blocks as long as the disks do."""
+    directories that are to join. A drive that does not respond within DRIVE_S is left out."""
     used, assigned = Counter[str](), Counter[str]()
     paths: dict[Place, Path] = {}
+    held: dict[Path, list[tuple[str, int]]] = {}
     for server in servers:
         kind = server.role.removesuffix("-server")
         for name, ring in rings.items():
@@ -36,11 +42,13 @@ def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drive
             for device, count in _held_here(ring, server):
                 path = server.devices / device
                 paths[(*server.address, device)] = path
-                size = _bytes_of(path / ring_directory(name))
-                if size is not None:
-                    used[name] += size
-                    assigned[name] += count
+                held.setdefault(path, []).append((name, count))
         paths |= {(*server.address, path.name): path for path in new_drives if path.parent == server.devices}
+    found = of_drives({str(path): partial(_sizes, path, held.get(path, [])) for path in paths.values()}, DRIVE_S)
+    for name, size, count in chain.from_iterable(found.values()):
+        used[name] += size
+        assigned[name] += count
+    paths = {place: path for place, path in paths.items() if str(path) in found}
     sizes = {name: used[name] // assigned[name] for name in assigned if assigned[name]}
     return Usage(sizes, _room(paths))
 
@@ -50,6 +58,12 @@ def ring_directory(ring: str) -> str:
     kind, dash, index = ring.partition("-")
     assert kind in STORAGE_KINDS
     return f"{kind}s{dash}{index}"
+
+
+def _sizes(drive: Path, held: Sequence[tuple[str, int]]) -> list[tuple[str, int, int]]:
+    """(ring, bytes, partition replicas) for each (ring, partition replicas) of a drive that can be read."""
+    sizes = [(name, _bytes_of(drive / ring_directory(name)), count) for name, count in held]
+    return [(name, size, count) for name, size, count in sizes if size is not None]
 
 
 def _held_here(ring: Ring, server: ServerFile) -> Iterator[tuple[str, int]]:

@@ -8,7 +8,7 @@ Only reads. A ring that was copied there a moment ago counts at once, whether or
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
@@ -18,6 +18,7 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime import failed_drives
 from objstore.runtime.clock import Clock
 from objstore.runtime.devices import Devices
 from objstore.runtime.votes import Votes
@@ -33,8 +34,12 @@ class Voteless:
         self._votes: dict[tuple[Path, str], Votes] = {}
         self._assigned: dict[tuple[Path, str, int], tuple[Ring, frozenset[str]]] = {}
 
-    def by_drive(self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]]) -> Counter[str]:
-        """servers: of the node. rings: by swift_dir and name."""
+    def by_drive(
+        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str = ""
+    ) -> Counter[str]:
+        """servers: of the node. rings: by swift_dir and name. only: the one drive to read; "" for all that are in
+        service."""
+        failed = failed_drives.read(self._memory)
         found: Counter[str] = Counter()
         for server in servers:
             kind = server.role.partition("-")[0]
@@ -44,6 +49,8 @@ class Voteless:
                 votes = self._votes_of(server.devices, f"{kind}s{name.removeprefix(kind)}")
                 for device in ring.devices:
                     if device is None or (device.ip, device.port) != server.address:
+                        continue
+                    if device.device in failed or only not in ("", device.device):
                         continue
                     ballot = votes.ballot(device.device)
                     if ballot is not None:
@@ -85,15 +92,20 @@ class VotelessHere:
         return self._voteless.by_drive(servers, rings).total()
 
     def unavailable(self, node: str) -> tuple[str, ...]:
-        """Names of the node's drives that are in a ring but missing or not mounted. Raises as count() does."""
+        """Names of the node's drives that are in a ring but missing, not mounted or out of service. Raises as
+        count() does."""
         servers = [server for server in glance(self._directory) if server.node == node]
-        return tuple(sorted({name for server in servers for name in self._unavailable_to(server)}))
+        failed = failed_drives.read(recon_directories(self._directory)[node])
+        return tuple(sorted({name for server in servers for name in self._unavailable_to(server, failed)}))
 
-    def _unavailable_to(self, server: ServerFile) -> Iterator[str]:
+    def _unavailable_to(self, server: ServerFile, failed: Container[str]) -> Iterator[str]:
         devices = Devices(server.devices, server.settings.mount_check)
         for ring in self._rings_in(server.swift_dir).values():
             for device in ring.devices:
                 if device is not None and (device.ip, device.port) == server.address:
+                    if device.device in failed:
+                        yield device.device
+                        continue
                     try:
                         devices.path(device.device)
                     except DeviceUnavailable:

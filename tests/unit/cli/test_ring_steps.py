@@ -2,13 +2,15 @@
 
 import json
 import os
+import threading
 import time
 
 import pytest
 
+from objstore.cluster.settled import Settlement
 from objstore.ring.fileformat import load
 from tests.support.agents import Agents
-from tests.support.cluster import objstore
+from tests.support.cluster import objstore, until
 
 GOOD = {"is_complete": True, "is_everything": True, "failures": 0, "jobs": 1}
 
@@ -73,14 +75,24 @@ def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(node
     assert load(nodes.all[2].etc / "object.ring.gz").rows == load(nodes.all[0].etc / "object.ring.gz").rows
 
 
-def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes):
+def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, monkeypatch):
     second = nodes.all[1].agent
     nodes.settle(1, 2, 3)
-    with second._settling:
+    healed, version = threading.Event(), Settlement.version
+
+    def hanging(settlement):
+        if settlement.node == "n2":
+            healed.wait(60)
+        return version(settlement)
+
+    monkeypatch.setattr(Settlement, "version", hanging)
+    try:
         nodes.round()
         nodes.round()
         assert "not yet: n2" in nodes.status(3)["steps"]
-    assert second._settled() > 0
+    finally:
+        healed.set()
+    until(second._settled, "there is evidence again")
 
 
 def test_steps_are_paused_and_resumed_from_any_node(nodes):
