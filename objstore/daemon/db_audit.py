@@ -115,6 +115,8 @@ class DatabaseAuditor:
         green.sleep(self.pace.wait_s(green.monotonic()))
         started = green.monotonic()
         found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+        # The time for which a drive hung is no load that the auditor would have to make up for by pausing.
+        self.databases.threads.check(location.device_path)
         ended = green.monotonic()
         self.pace.charge(ended, ended - started)
         return found
