@@ -32,7 +32,8 @@ from objstore.middleware.statsd import sender_of
 from objstore.ring.fileformat import RingFileError
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.drive_health import DRIVES
+from objstore.runtime.guarded_devices import GuardedDevices
 from objstore.runtime.priority import give_way
 from objstore.runtime.supervisor import CannotStart
 from objstore.runtime.worker import Program, Worker
@@ -98,7 +99,7 @@ def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
     [None] for a single process, which does everything. Raises ConfigError."""
     section = _section_server_settings(plan)
     with storage_identity(replace(plan.server, settings=section), load_cluster(Path(section.swift_dir))):
-        names = Devices(section.devices, section.mount_check).all_names
+        names = GuardedDevices(section.devices, section.mount_check).all_names
     try:
         count = min(plan.settings.worker_count, len(devices_of(scope, names())))
     except OSError:
@@ -139,17 +140,19 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     """Build a daemon's pass and what runs it. Raises CannotStart: swift.conf or a ring cannot be used."""
     section = _section_server_settings(plan)
     clock = SystemClock()
+    DRIVES.configure(section.drive_timeout, plan.settings.recon_directory)
     factory: Callable[..., Any] | None = installed().load(DAEMON_GROUP, plan.name)
     assert factory is not None
     try:
         cluster: Cluster = load_cluster(Path(section.swift_dir))
         with storage_identity(replace(plan.server, settings=section), cluster):
+            devices = GuardedDevices(section.devices, section.mount_check)
             the_pass = factory(
                 Surroundings(
                     plan.name,
                     plan.settings,
                     cluster,
-                    Devices(section.devices, section.mount_check),
+                    devices,
                     (section.bind_ip, section.bind_port or ROLE_PORTS[plan.server.role]),
                     clock,
                     plan.server.ini.own_pairs_only,
@@ -161,7 +164,8 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     except RingFileError as error:
         raise CannotStart([str(error)]) from None
     statsd = sender_of(section)
-    return Runner(the_pass, _schedule(plan.settings, share.count if share else 1), clock, statsd=statsd, share=share)
+    schedule = _schedule(plan.settings, share.count if share else 1)
+    return Runner(the_pass, schedule, clock, statsd=statsd, share=share, drives_root=devices.root)
 
 
 def _schedule(settings: DaemonSettings, workers: int) -> Schedule:

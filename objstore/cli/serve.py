@@ -37,6 +37,7 @@ from objstore.middleware.recon_disks import Disks
 from objstore.middleware.request_metrics import RequestMetrics
 from objstore.middleware.statsd import sender_of
 from objstore.runtime import generations, green, leases, logs
+from objstore.runtime.drive_health import DRIVES
 from objstore.runtime.priority import Priority, take
 from objstore.runtime.supervisor import CannotStart
 from objstore.runtime.worker import Program, Worker
@@ -78,6 +79,7 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
     for problem in refused:
         _log.warning("%s", problem)
     green.patch_sockets()
+    DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
     counts = request_counts.begin(server.role, server.node)
     try:
         with server_identity(server) as with_gate:
@@ -127,15 +129,18 @@ def with_metrics(app: WSGIApp, server: ServerFile, counts: RequestCounts) -> WSG
     if server.role in FOR_PEOPLE:
         return app
     settings = server.settings
-    recon_cache = server.ini.pairs(DEFAULT).get(RECON_KEY) or settings.recon_cache_path
     disks = Disks(server.devices, settings.mount_check)
     node = NodeMetrics(
         server.swift_dir,
         Path(settings.cert_file) if settings.cert_file else None,
-        Storage(server.role.removesuffix("-server"), Path(recon_cache), disks),
+        Storage(server.role.removesuffix("-server"), _recon_cache(server), disks),
     )
     with_page, statsd = Metrics(app, Report(counts, node)), sender_of(settings)
     return with_page if statsd is None else RequestMetrics(with_page, statsd, server.role)
+
+
+def _recon_cache(server: ServerFile) -> Path:
+    return Path(server.ini.pairs(DEFAULT).get(RECON_KEY) or server.settings.recon_cache_path)
 
 
 def _tell_gauges(http: Server, counts: RequestCounts) -> None:

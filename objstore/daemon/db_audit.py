@@ -103,7 +103,7 @@ class DatabaseAuditor:
     def _audit(self, database: Database) -> Counts:
         location = database.location
         database.read(self._check_stat)  # Merges what is pending, too, and brings old tables up to date.
-        for path in location.files():
+        for path in database.files():
             found = self._looked_over(path, location)
             if found.damage:
                 return self._mend(database, path, found.damage)
@@ -115,6 +115,8 @@ class DatabaseAuditor:
         green.sleep(self.pace.wait_s(green.monotonic()))
         started = green.monotonic()
         found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+        # The time for which a drive hung is no load that the auditor would have to make up for by pausing.
+        self.databases.threads.check(location.device_path)
         ended = green.monotonic()
         self.pace.charge(ended, ended - started)
         return found
@@ -125,9 +127,9 @@ class DatabaseAuditor:
 
     def _mend(self, database: Database, path: str, damage: str) -> Counts:
         """A damaged index is made anew of its rows; any other damage takes the database out of service."""
-        if path == database.location.current():
+        if path == database.current():
             # An open handle may remember pages as they were: what counts is what is on the disk.
-            self.databases.handles.forget(path)
+            database.look(self.databases.handles.forget, path)
             left = database.write(lambda connection: reindex(connection, self.databases.kind))
             if not left:
                 self.logger.error("path=%r reason=%r: damaged index made anew", path, damage)
@@ -145,7 +147,7 @@ class DatabaseAuditor:
                 recount(connection, datadir)
             return reason
 
-        if path != database.location.current():
+        if path != database.current():
             return {FAILURES: 1}
         if database.write(change):
             self.logger.error("path=%r reason=%r: wrong counts made right", path, reason)

@@ -171,7 +171,7 @@ class ContainerBroker:
 
     def state(self, *, fresh: bool = True) -> ContainerState:
         """The facts for the answer to a HEAD. Raises NotFound when there is no database."""
-        files = self.database.location.files()
+        files = self.database.files()
         if not files:
             raise NotFound(self.database.location.hash)
         epoch = epoch_of(files[-1])
@@ -188,7 +188,7 @@ class ContainerBroker:
 
         While sharding, of the database that is being retired. Raises NotFound when there is no database.
         """
-        files = self.database.location.files()
+        files = self.database.files()
         return self.database.read(
             lambda connection: read_listing(connection, selection, policy_index), path=files[0] if files else None
         )
@@ -200,7 +200,7 @@ class ContainerBroker:
             found = rows_and_tombstones(connection, _ROWS, _OF_POLICY, (policy_index,), selection)
             return [ObjectRow._make(row) for row in found]
 
-        retiring = self.database.location.files()[:-1]
+        retiring = self.database.files()[:-1]
         found = self.database.read(read)
         for path in retiring:
             with suppress(NotFound):  # The sharder has just finished, so the shards have these rows.
@@ -282,7 +282,7 @@ class ContainerBroker:
     def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
         """Delete an empty container; of one that is not empty, or was put later, nothing is lost: see the result.
         is_final: one that was put later was made anew by that, and loses its older metadata."""
-        retiring = self.database.location.files()[:-1]
+        retiring = self.database.files()[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
 
         def change(connection: sqlite3.Connection) -> DeleteResult:

@@ -130,7 +130,7 @@ class _Talk:
 
     def _create(self) -> Report:
         """A peer without the database."""
-        files = self.database.location.files()
+        files = self.database.files()
         if not files:
             return self.failed("the database has gone meanwhile")
         # While sharding the older file has the rows; the peer's own sharder makes the newer one.
@@ -171,7 +171,7 @@ class _Talk:
             if not self._has_rows_for_replicas():
                 # What it has goes to its shards; a replica is whole when it knows their ranges.
                 has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
-                is_settled = not has_rows and len(self.database.location.files()) == 1
+                is_settled = not has_rows and len(self.database.files()) == 1
                 report = self._report(Fate.CONFIRMED if is_settled else Fate.BEHIND)
                 report.has_ranges_only = not is_settled
                 return report
@@ -215,7 +215,7 @@ class _Talk:
         if isinstance(todo, InSync):
             return self._report(Fate.CONFIRMED)
         if isinstance(todo, SendFile):
-            current = self.database.location.current()
+            current = self.database.current()
             if with_file and current is not None:
                 sent = self._send_file(current, state.id, is_merge=True)
                 if isinstance(sent, Done):
