@@ -35,6 +35,7 @@ STEPS = {
     "overdue": "Look into {directory}/log/daemons-{node}.log for what takes so long.",
     "handoffs": "Wait for replication; if the number stays, see which node does not answer.",
     "replication": "Look into {directory}/log/daemons-{node}.log for why no pass ends.",
+    "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
     "ring": "Copy the current ring file there.",
     "unknown": "objstore doctor {directory}",
 }
