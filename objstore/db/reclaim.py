@@ -79,7 +79,7 @@ def _keeps_tombstones(database: Database) -> bool:
     location = database.location
     if location.datadir != CONTAINERS:
         return False
-    return len(database.files()) > 1 or database.read(shards.awaits_rows, fresh=False)
+    return database.read(lambda connection: len(location.files()) > 1 or shards.awaits_rows(connection), fresh=False)
 
 
 def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
