@@ -177,6 +177,10 @@ def play(case):
                 shown = expected.get("headers", {}).get(name)
                 if step.get("setup"):
                     continue
+                scheme = step["request"].get("headers", {}).get("X-Forwarded-Proto")
+                if name == "X-Storage-Url" and scheme:
+                    # The recorded server ignored this header. The URLs that we return follow it.
+                    shown = shown.replace("http", scheme, 1)
                 assert reply.headers.get(name.lower()) == (shown and talk.expand(shown)), f"{where}: {name}"
         token = expected.get("headers", {}).get("X-Auth-Token", "")
         if token.startswith("{token:"):

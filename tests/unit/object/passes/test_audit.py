@@ -196,8 +196,11 @@ class TestAbsenceOfEvidence:
     def test_a_bad_sector_under_the_body_is_counted_and_left_alone(self, tmp_path, clock, engine, monkeypatch):
         put(engine, make_address())
 
-        def pread(fd, count, offset):
-            raise OSError(errno.EIO, "Input/output error")
+        def pread(fd, count, offset, real=os.pread):
+            # Only the object is damaged. If the drive's probe failed too, the drive would go out of service.
+            if os.readlink(f"/proc/self/fd/{fd}").endswith(".data"):
+                raise OSError(errno.EIO, "Input/output error")
+            return real(fd, count, offset)
 
         monkeypatch.setattr("objstore.storage.reader.os.pread", pread)
         counts, _ = audit(make_auditor(tmp_path, clock))
