@@ -115,8 +115,6 @@ class Extraction:
     def _make_container(self, container: str) -> None:
         """When it is missing. What goes wrong is reported once; its files are tried all the same."""
         status = self._ask("HEAD", container)
-        if status == HTTPStatus.FORBIDDEN:
-            return  # The client may be allowed to write to a container that it may not list.
         if status == HTTPStatus.NOT_FOUND:
             if self._made >= self._limits.containers:
                 why = f"More than {self._limits.containers} containers to create from tar."

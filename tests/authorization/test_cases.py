@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 import pytest
 
 from tests.authorization.reference import arn
-from tests.authorization.spellings import archive_of, multipart
+from tests.authorization.spellings import multipart
 from tests.authorization.world import OWNER, TAGS, World
 from tests.s3.signing import Signer
 from tests.support.both_apis import HOST
@@ -356,12 +356,6 @@ def test_the_permission_to_write_suffices_for_an_upload_that_is_given_to_the_own
     allow(world, "s3:PutObject", Condition={"StringEquals": {"s3:x-amz-acl": "bucket-owner-full-control"}})
     world.user = GUEST
     assert world.s3("PUT", "k", x_amz_acl="bucket-owner-full-control").status == 200
-
-
-def test_the_permission_to_write_suffices_for_an_archive(world):
-    allow(world, "s3:PutObject")
-    world.user = GUEST
-    assert b"201 Created" in world.swift("PUT", "", "extract-archive=tar", archive_of("k", b"x")).body
 
 
 def test_a_missing_key_is_reported_within_the_prefix_that_may_be_listed(world):
