@@ -28,6 +28,9 @@ class Capabilities:
         _check(section)
         self._admin.setdefault(section, {}).update(facts)
 
+    def is_registered(self, section: str) -> bool:
+        return section in self._public
+
     def collect(self, admin: bool = False, disallowed: Iterable[str] = ()) -> dict[str, Any]:
         """A copy of the public facts, and the admin ones where asked for.
 
@@ -53,5 +56,6 @@ def _check(section: str) -> None:
 
 _registry = Capabilities()
 register = _registry.register
+is_registered = _registry.is_registered
 register_admin = _registry.register_admin
 collect = _registry.collect

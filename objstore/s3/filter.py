@@ -62,12 +62,14 @@ class S3:
         if name is None:
             return self._others(environ, start_response)
         names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
-        if bucket is not None or (names is not None and names.owner(environ, name) is not None):
+        # With domain_remap the host may name an account, and the path one of its containers that is a bucket as well.
+        may_be_remapped = capabilities.is_registered("domain_remap")
+        if bucket is not None or (not may_be_remapped and names is not None and names.owner(environ, name) is not None):
             return self._serve(environ, start_response, bucket)
         return self._serve_if_unrouted(environ, start_response)
 
     def _serve_if_unrouted(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        """Handle an anonymous request whose path could name a bucket, when no such bucket exists.
+        """Handle an anonymous request whose path could name a bucket, but could mean something else.
 
         Another filter may own the path, or rewrite it by its host name, so the pipeline gets the request first. If it
         reaches the proxy and matches no route there, the client gets S3's error instead of the Swift API's.

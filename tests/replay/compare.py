@@ -111,6 +111,8 @@ def _headers(expected: Expected, answer: Answer, values: Values, *, length_may_d
         ours, theirs = got.get(name, []), wanted.get(name, [])
         if name in VOLATILE_HEADERS and name not in wanted:
             continue
+        if name == "x-objstore-bucket-name" and not theirs:
+            continue  # It reports the S3 name of a shared container, which the recorded server did not have.
         if name == "content-length" and length_may_differ and ours and theirs:
             continue
         if name == "connection" and not theirs and answer.status and answer.status >= 400:
