@@ -17,6 +17,7 @@ from objstore.http.errors import error_response
 from objstore.http.heartbeat import INTERVAL_S, HeartbeatBody
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.subrequest import SubResponse
+from objstore.middleware.gatekeeper import is_private
 
 _log = logging.getLogger("objstore.copy")
 _TEXT, _JSON = "text/plain", "application/json"
@@ -53,7 +54,9 @@ class CopyReport:
     def _run(self) -> bytes:
         try:
             answer = self._write()
-            headers = answer.header_list + (self._shown if answer.is_success else [])
+            # The gatekeeper removes the cluster's own headers from responses, but it cannot see them in this body.
+            headers = [pair for pair in answer.header_list if not is_private(pair[0])]
+            headers += self._shown if answer.is_success else []
             return self._report(answer.status_line, headers, answer.read(_BODY_BYTES))
         except Exception as error:  # The request boundary: 202 has been sent, and the catch_errors filter is past.
             response = error_response(error)
