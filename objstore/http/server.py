@@ -142,6 +142,8 @@ class Server:
     def _end(self) -> None:
         if not self._done.is_set:
             self._done.set()
+            # A parked green thread is never collected, and would keep the application's files and threads open.
+            green.call_after(0, self._end_idle_workers)
 
     # Accepting, in the hub
 
@@ -229,11 +231,15 @@ class Server:
             if connection is None:
                 return
 
+    def _end_idle_workers(self) -> None:
+        """Ends the green threads that wait for a connection. Runs in the hub."""
+        while self._workers:
+            self._workers.pop().switch(None)
+
     def _release(self) -> None:
         """Give back what a crowd needed: green threads, tables that never shrink, and the memory it leaves with the C
         library. In the hub. One object that was made in its midst and stays keeps a megabyte of it."""
-        while self._workers:
-            self._workers.pop().switch(None)
+        self._end_idle_workers()
         self._connections = set(self._connections)
         self.parked = dict(self.parked)
         compact()

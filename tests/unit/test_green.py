@@ -122,13 +122,10 @@ def test_a_task_that_fails_in_a_pool_leaves_the_pool_working():
 
 
 def test_threads_end_with_their_pool():
-    before = set(threading.enumerate())
     pool = green.ThreadPool(3)
-    jobs = [pool.start(str, number) for number in range(3)]
-    assert [job.join() for job in jobs] == ["0", "1", "2"]
-    # Those of other tests' pools may end meanwhile.
-    started = set(threading.enumerate()) - before
-    assert started
+    jobs = [pool.start(threading.current_thread) for _ in range(3)]
+    started = {job.join() for job in jobs}
+    assert all(thread.is_alive() for thread in started)
     del pool, jobs
     gc.collect()
     wait_until(lambda: not any(thread.is_alive() for thread in started))

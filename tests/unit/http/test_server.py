@@ -2,9 +2,11 @@
 
 import contextlib
 import errno
+import gc
 import io
 import os
 import tempfile
+import weakref
 
 import pytest
 
@@ -663,6 +665,20 @@ def test_drain_answers_a_connection_whose_first_request_is_on_the_way():
         fresh.send(GET)
         assert fresh.read_to_end().startswith(b"HTTP/1.1 200 OK")
         wait_until(lambda: running.server.connection_count == 0)
+
+
+def test_a_drained_server_releases_its_application():
+    app = answering(headers=[("Content-Length", "0")])
+    with running_server(app) as running:
+        assert running.exchange(GET).startswith(b"HTTP/1.1 200 OK")
+    reference = weakref.ref(app)
+    del app, running
+
+    def is_released():
+        gc.collect()
+        return reference() is None
+
+    wait_until(is_released)
 
 
 def test_drain_cuts_what_does_not_end_in_time():
