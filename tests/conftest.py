@@ -1,5 +1,6 @@
 """What holds for every test."""
 
+import gc
 import os
 
 import pytest
@@ -12,6 +13,7 @@ from tests.support.packages import programs
 settings.register_profile("objstore", deadline=None)
 settings.load_profile("objstore")
 
+_OPEN_FILES_BEFORE_COLLECTING = 600
 _HERE = os.getpid()
 _patch_sockets = green.patch_sockets
 
@@ -24,6 +26,14 @@ def _patch_sockets_of_other_processes() -> None:
 
 
 green.patch_sockets = _patch_sockets_of_other_processes
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _close_files_of_stopped_servers():
+    """Servers that ran in this process keep their databases open until they are collected, and a process of this size
+    rarely runs a full collection by itself."""
+    if len(os.listdir("/proc/self/fd")) > _OPEN_FILES_BEFORE_COLLECTING:
+        gc.collect()
 
 
 @pytest.fixture(scope="session")

@@ -150,7 +150,7 @@ class StorageNodes:
             if service.server is not None:
                 service.server.drain(0)
                 service.task.kill()
-                service.server = None
+                service.server = service.task = None
 
     def cut(self, node, kind, *, restart=False):
         """Close the server's connections in the middle of whatever they carry, as a killed process does."""
