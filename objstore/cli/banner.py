@@ -8,18 +8,17 @@ from collections.abc import Iterator, Mapping
 
 from objstore.admin.access_key_file import AccessKeyFile
 from objstore.admin.user_file import UserFile
+from objstore.cli.endpoint import endpoint
 from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.servers import ServerFile, read_server
+from objstore.cluster.servers import read_server
 from objstore.config.errors import ConfigError
 from objstore.middleware.tempauth_access import RESELLER_ADMIN
 from objstore.middleware.tempauth_keys import KeyPair
 from objstore.middleware.tempauth_users import User
 from objstore.runtime.fs import Fs
-from objstore.runtime.listen import shown
 from objstore.s3.settings import S3Settings
 
-_ANYWHERE = {"0.0.0.0": "127.0.0.1", "::": "::1", "": "127.0.0.1"}
 _BUCKET = "first-bucket"
 LINKS_REGION = "us-east-2"
 _OLD_REGIONS = frozenset(
@@ -90,13 +89,6 @@ def _operator(directory: ClusterDirectory, command: str, *, shows_key: bool) -> 
         yield f"  operator   {user.identity}, key {user.key} (sees and changes the whole cluster)"
     else:
         yield f"  operator   {user.identity} (its key: {command} user key {where} {shlex.quote(user.identity)})"
-
-
-def endpoint(server: ServerFile) -> str:
-    """The URL of a proxy or console, as a client on this machine reaches it."""
-    host, port = server.address
-    scheme = "https" if server.settings.cert_file else "http"
-    return f"{scheme}://{shown((_ANYWHERE.get(host, host), port))}"
 
 
 def first_user(directory: ClusterDirectory) -> User | None:

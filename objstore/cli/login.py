@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.user_file import UserFile
-from objstore.cli.banner import endpoint
+from objstore.cli.endpoint import endpoint
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.connections import Trust

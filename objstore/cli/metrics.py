@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from objstore.cli.banner import endpoint
+from objstore.cli.endpoint import endpoint
 from objstore.cli.place import existing
 from objstore.cli.recon_hosts import hosts
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
