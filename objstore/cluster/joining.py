@@ -14,13 +14,16 @@ bought is no good any more: another token, given to the same command, buys it an
 
 from __future__ import annotations
 
+import io
 import ipaddress
 import json
 import os
 import shutil
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
+from typing import TypeVar
 
 from objstore.cluster import certificate, drive_weights, node_layout
 from objstore.cluster import members as members_file
@@ -41,11 +44,13 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.token import Token
 from objstore.config.cluster import load_cluster
 from objstore.http.status import HTTPStatus, is_success
-from objstore.ring.drive_label import remove_labels
+from objstore.ring.drive_label import Label, remove_labels
+from objstore.ring.fileformat import read as read_ring
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import is_free, shown
 from objstore.runtime.votes import withhold
 
+T = TypeVar("T")
 _JOIN_S = 30.0
 _ANSWER_MAX = 8 << 20
 
@@ -201,9 +206,8 @@ class _Writing:
         node_layout.write_shared(self._draft, self._begun.shared)
         check_data(self._plan.drives, load_cluster(self._draft).secrets)
         begun, plan = self._begun, self._plan
-        in_use = {shown((node.ip, port)) for node in begun.members.nodes for port in node.ports.values()}
         for drive in plan.drives.paths:
-            check_unused(drive, lambda label: label.addresses[0] in in_use)
+            check_unused(drive, self._is_in_use)
         applicant = Applicant(
             begun.node_id,
             plan.name,
@@ -214,7 +218,10 @@ class _Writing:
             {kind: begun.first_port + offset for offset, kind in enumerate(STORAGE_KINDS)},
             self.weights,
         )
-        fields = self._asked(applicant)
+        body = self._with_any_key(
+            lambda: self._calls.body_of(self._holder, "POST", "/v1/nodes", applicant.to_json(), timeout_s=PLAN_S)
+        )
+        fields = Fields.parse(body, f"{self._holder}: answer")
         self._take_over_key(fields)
         members = members_file.parse(fields.long_text("members", members_file.BYTES_MAX).encode())
         node = members.by_id(begun.node_id)
@@ -222,17 +229,27 @@ class _Writing:
             raise JoinError(f"{self._holder}: did not write this node into the members; run the same command again")
         return node, members
 
-    def _asked(self, applicant: Applicant) -> Fields:
+    def _is_in_use(self, label: Label) -> bool:
+        # A resumed join may have put this node's own drives into the rings already.
+        others = [node for node in self._begun.members.nodes if node.id != self._begun.node_id]
+        addresses = {shown((node.ip, port)) for node in others for port in node.ports.values()}
+        return label.addresses[0] in addresses and label.place in self._places_in_rings
+
+    @cached_property
+    def _places_in_rings(self) -> set[str]:
+        rings = self._with_any_key(lambda: self._calls.rings(self._holder))
+        devices = [device for _, data in rings.files.values() for device in read_ring(io.BytesIO(data)).devices]
+        return {f"{shown((device.ip, device.port))}/{device.device}" for device in devices if device is not None}
+
+    def _with_any_key(self, call: Callable[[], T]) -> T:
         """The holder's answer, by whichever key it takes: it may be replacing one by the other. Raises KeyReplaced."""
         for key in self._key.accepted:
             self._signing = key
             try:
-                body = self._calls.body_of(self._holder, "POST", "/v1/nodes", applicant.to_json(), timeout_s=PLAN_S)
+                return call()
             except Refusing as error:
                 if error.status != HTTPStatus.FORBIDDEN:
                     raise
-            else:
-                return Fields.parse(body, f"{self._holder}: answer")
         raise KeyReplaced(
             "the cluster's key was replaced since this join began (objstore node rotate-key), so what its token bought "
             "is no good any more: get another with objstore node token DIR, on a node of the cluster, and run the "

@@ -21,9 +21,11 @@ from objstore.cluster.node_state import differing
 from objstore.cluster.peer_gate import rsync_gate
 from objstore.cluster.servers import read_servers
 from objstore.config.cluster import load_cluster
+from objstore.ring.drive_label import Label, read_labels, write_label
 from objstore.ring.fileformat import load
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import is_free
+from objstore.wire.identity import cluster_id
 from tests.support.agents import Agents
 from tests.support.objects import make_address, make_disk_engine, put
 
@@ -213,6 +215,26 @@ def test_a_drive_with_data_of_another_cluster_is_refused_and_rings_and_members_s
     with pytest.raises(DriveError, match=r"m2/d1: holds data of another cluster \(objects/.* empty it"):
         agents.join("z2")
     assert (read(first.etc), first.ring()) == before
+
+
+def label_as(agents, node, name):
+    """Labels the second node's drive as the drive `name` of another node."""
+    device = replace(load(node.etc / "object.ring.gz").devices[0], device=name)
+    (drive,) = agents.plan(2, "z2").drives.paths
+    write_label(Fs(), drive, "object", Label.of(cluster_id(load_cluster(node.etc).secrets), device))
+    return drive
+
+
+def test_a_drive_that_a_member_still_uses_is_refused(agents):
+    label_as(agents, agents.first(), "d1")
+    with pytest.raises(DriveError, match="which this cluster still uses"):
+        agents.join("z2")
+
+
+def test_a_drive_that_has_left_the_rings_can_join_while_its_former_node_is_a_member(agents):
+    drive = label_as(agents, agents.first(), "removed")
+    agents.join("z2")
+    assert read_labels(drive) == {}
 
 
 def test_an_address_that_is_taken_costs_no_token(agents):
