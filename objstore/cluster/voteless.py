@@ -12,6 +12,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.identity import drive_problem, inspecting_guards
 from objstore.cluster.ring_manifest import RING_SUFFIX
 from objstore.cluster.servers import ServerFile, glance, recon_directories
 from objstore.core.errors import DeviceUnavailable
@@ -92,14 +93,14 @@ class VotelessHere:
         return self._voteless.by_drive(servers, rings).total()
 
     def unavailable(self, node: str) -> tuple[str, ...]:
-        """Names of the node's drives that are in a ring but missing, not mounted or out of service. Raises as
-        count() does."""
+        """Names of the node's drives that are in a ring but missing, not mounted, out of service or in the wrong
+        place. Raises as count() does."""
         servers = [server for server in glance(self._directory) if server.node == node]
         failed = failed_drives.read(recon_directories(self._directory)[node])
         return tuple(sorted({name for server in servers for name in self._unavailable_to(server, failed)}))
 
     def _unavailable_to(self, server: ServerFile, failed: Container[str]) -> Iterator[str]:
-        devices = Devices(server.devices, server.settings.mount_check)
+        devices, guards = Devices(server.devices, server.settings.mount_check), inspecting_guards([server])
         for ring in self._rings_in(server.swift_dir).values():
             for device in ring.devices:
                 if device is not None and (device.ip, device.port) == server.address:
@@ -109,6 +110,9 @@ class VotelessHere:
                     try:
                         devices.path(device.device)
                     except DeviceUnavailable:
+                        yield device.device
+                        continue
+                    if drive_problem(guards, device.device):
                         yield device.device
 
     def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:

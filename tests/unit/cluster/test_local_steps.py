@@ -9,6 +9,8 @@ import pytest
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.holder import Holder
 from objstore.cluster.local_steps import LocalSteps
+from objstore.cluster.voteless import VotelessHere
+from objstore.ring.drive_label import Label, write_label
 from objstore.ring.fileformat import load
 from objstore.runtime.fs import Fs
 from tests.support.clock import SimClock
@@ -91,6 +93,14 @@ def test_nothing_follows_while_a_nodes_replicators_have_not(local, changes):
     local.settle("n3")
     assert local.steps.text() == "the next step follows now"
     assert local.steps.go_on()
+
+
+def test_a_drive_of_another_cluster_is_unavailable(local):
+    drives = VotelessHere(local.directory, local.clock)
+    assert drives.unavailable("n2") == ()
+    label = Label("0" * 16, "d2", 0, ("127.0.0.1:1", "127.0.0.1:1"))
+    write_label(Fs(), local.directory.nodes / "n2" / "d2", "object", label)
+    assert drives.unavailable("n2") == ("d2",)
 
 
 def test_paused_steps_wait(local):
