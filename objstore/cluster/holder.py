@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Protocol
 
 from objstore.cluster.change_plan import ChangePlan, Usage
-from objstore.cluster.changes import Change, Continue
+from objstore.cluster.changes import Change, Continue, RemoveNode
 from objstore.cluster.device_changes import ChangeRefused, is_concerned, unknown
 from objstore.cluster.placement import Placed, place
 from objstore.cluster.ring_manifest import Manifest, RingSet
@@ -143,6 +143,8 @@ class Holder:
             raise ChangeRefused(*decision.plan.refusals)
         with self._opened() as manifest:
             _check_version(manifest, expected_version)
+            if not decision.builders:
+                return self._store.ring_set(manifest)
             return self._install(decision, manifest)
 
     def following(self) -> Manifest:
@@ -253,6 +255,9 @@ class Holder:
         refusals, builders = list(snapshot.foreign), snapshot.builders
         concerned = [name for name, builder in builders.items() if is_concerned(name, builder, change)]
         if not concerned and not refusals:
+            if builders and isinstance(change, RemoveNode):
+                note = f"{change.node.name} has no drives in the rings, so the rings do not change"
+                return _Decision(ChangePlan(snapshot.manifest.version, (), notes=(note,)), {}, ())
             refusals = [unknown(change, builders)]
         placed: dict[str, Placed] = {}
         arrived, now_s = [], self._now_s()

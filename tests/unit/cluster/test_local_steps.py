@@ -9,6 +9,7 @@ import pytest
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.holder import Holder
 from objstore.cluster.local_steps import LocalSteps
+from objstore.cluster.servers import current_nodes
 from objstore.cluster.voteless import VotelessHere
 from objstore.ring.drive_label import Label, write_label
 from objstore.ring.fileformat import load
@@ -101,6 +102,18 @@ def test_a_drive_of_another_cluster_is_unavailable(local):
     label = Label("0" * 16, "d2", 0, ("127.0.0.1:1", "127.0.0.1:1"))
     write_label(Fs(), local.directory.nodes / "n2" / "d2", "object", label)
     assert drives.unavailable("n2") == ("d2",)
+
+
+def test_a_node_without_drives_can_be_removed_and_then_delays_no_step(local):
+    root, holder = local.directory.root, Holder(local.directory.etc)
+    assert objstore("drive", "remove", root, "n1", "d1", "--lost", "--yes")[0] == 0
+    before = holder.following()
+    code, _, error = objstore("node", "remove", root, "n1", "--lost", "--yes")
+    assert code == 0, error
+    assert current_nodes(local.directory) == ["n2", "n3", "n4"]
+    assert holder.following() == before
+    local.settle("n2", "n3", "n4")
+    assert "not yet" not in local.steps.text()
 
 
 def test_paused_steps_wait(local):
