@@ -30,7 +30,8 @@ from objstore.cluster.calls import (
 from objstore.cluster.cluster_key import TEXT_MAX, KeyFileError, KeyRing, Phase
 from objstore.cluster.cluster_key import parse as parse_key
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.distribution import AtOnce, Distribution
+from objstore.cluster.distribution import Distribution
+from objstore.cluster.fan_out import AtOnce
 from objstore.cluster.foreign_nodes import ForeignNodes
 from objstore.cluster.holder import Holder
 from objstore.cluster.holder_messages import change_of

@@ -9,14 +9,14 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Protocol, TypeVar
 
 from objstore.cluster.calls import PUSH_S, Calls, peer_of
 from objstore.cluster.channel import ChannelError
 from objstore.cluster.cluster_key import ClusterKey, KeyStamp, key_body
+from objstore.cluster.fan_out import AT_ONCE, AtOnce
 from objstore.cluster.holder import ForeignRing, Holder
 from objstore.cluster.members import Member, Members
 from objstore.cluster.membership import Membership
@@ -29,16 +29,7 @@ from objstore.runtime.listen import Address
 
 ROUND_EVERY_S = 8.0
 """A change by hand on any node is known to the holder after this and a little, to everybody one round later."""
-AT_ONCE = 64
-"""Threads of a round. With more nodes than that some share one, and wait there for those before them."""
 _log = logging.getLogger("objstore.agent")
-T = TypeVar("T")
-
-
-class AtOnce(Protocol):
-    """Several calls at the same time; the answers that came within the deadline, by key."""
-
-    def __call__(self, asked: Mapping[str, Callable[[], T]], deadline_s: float, /) -> dict[str, T]: ...
 
 
 @dataclass(frozen=True, slots=True)

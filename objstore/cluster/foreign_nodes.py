@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from objstore.cluster.channel import Answer, ChannelError, answer_on
-from objstore.cluster.distribution import AT_ONCE, AtOnce
+from objstore.cluster.fan_out import AT_ONCE, AtOnce
 from objstore.cluster.ring_manifest import RING_SUFFIX
 from objstore.http.head import HeadError, head_bytes
 from objstore.http.status import HTTPStatus

@@ -12,7 +12,7 @@ from functools import partial
 
 from objstore.cluster.changes import NodeAddress
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.distribution import AtOnce
+from objstore.cluster.fan_out import AtOnce
 from objstore.cluster.foreign_nodes import ForeignNodes
 from objstore.cluster.holder import Holder
 from objstore.cluster.node_addresses import of_servers
