@@ -33,6 +33,8 @@ _NAME_CHARACTERS_MAX = 8192
 """Twice the longest path that Linux has."""
 _DIGIT_STEPS_MAX = 4096**2
 _PAX_TYPES = (tarfile.XHDTYPE, tarfile.XGLTYPE, tarfile.SOLARIS_XHDTYPE)
+_EXTENSION_TYPES = (*_PAX_TYPES, tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK)
+"""The types of headers that describe the member whose header follows them."""
 _RECORD_HEAD = re.compile(rb"([0-9]{1,8}) [^=]{1,4096}=")
 _DIGITS = re.compile(rb"[0-9]{16,}")
 _BROKEN = (tarfile.TarError, EOFError, zlib.error, OSError, ValueError, OverflowError, RecursionError, ImportError)
@@ -67,22 +69,34 @@ class Member:
 
 
 class _Source:
-    """The archive's bytes as tarfile reads them. left: how many more it may read; None: any number."""
+    """The stream that tarfile reads, with look-ahead.
+
+    left: The number of bytes that may still be read from the underlying stream, or None for no limit.
+    """
 
     def __init__(self, stream: Any) -> None:
         self._stream = stream
-        self._peeked = b""
+        self._peeked = bytearray()
         self.left: int | None = None
 
+    @property
+    def has_peeked(self) -> bool:
+        return bool(self._peeked)
+
     def peek(self, size: int) -> bytes:
-        """The next bytes, which read() then returns again."""
-        self._peeked = self.read(size)
-        return self._peeked
+        """Returns the bytes that follow those of earlier peek() calls. read() returns all of them again."""
+        data = self._read_stream(size)
+        self._peeked += data
+        return data
 
     def read(self, size: int) -> bytes:
-        if self._peeked:
-            peeked, self._peeked = self._peeked[:size], self._peeked[size:]
-            return peeked
+        if not self._peeked:
+            return self._read_stream(size)
+        data = bytes(self._peeked[:size])
+        del self._peeked[:size]
+        return data
+
+    def _read_stream(self, size: int) -> bytes:
         if self.left is not None:
             self.left -= size
             if self.left < 0:
@@ -91,7 +105,7 @@ class _Source:
         return data
 
     def tell(self) -> int:
-        return int(self._stream.tell())
+        return int(self._stream.tell()) - len(self._peeked)
 
     def seek(self, position: int) -> None:
         self._stream.seek(position)
@@ -101,26 +115,17 @@ class _Source:
 
 
 class _Header(tarfile.TarInfo):
-    """Takes nothing for the end of an archive but its end: by itself tarfile stops without a word at what is no header,
-    and at half a one."""
+    """Has the archive check all headers of a member before tarfile parses the first of them.
+
+    fromtarfile() is the only public method that every version of tarfile calls for each member. Recent versions call
+    neither it nor frombuf() for the header that follows an extension header, so the check looks ahead.
+    """
 
     @classmethod
-    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
-        try:
-            return super().frombuf(buf, encoding, errors)
-        except tarfile.HeaderError as error:
-            if not buf.strip(b"\0"):
-                raise
-            raise tarfile.ReadError(f"neither a file nor the end of the archive: {error}") from None
-
-    def _proc_member(self, archive: _Archive) -> tarfile.TarInfo:
-        """tarfile's hook for subclasses: it is called for every header, before the blocks behind it are read."""
-        if self.size < 0:
-            raise tarfile.ReadError("a header has a negative size")
-        if self.type in _PAX_TYPES:
-            archive.check_pax_header(self)
-        member: tarfile.TarInfo = super()._proc_member(archive)  # type: ignore[misc]  # Not in typeshed.
-        return member
+    def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
+        assert isinstance(archive, _Archive)
+        archive.check_headers()
+        return super().fromtarfile(archive)
 
 
 def _record_count(data: bytes, size: int) -> int:
@@ -156,16 +161,36 @@ class _Archive(tarfile.TarFile):
         self._record_count = self._global_bytes = 0
         super().__init__(name, mode, self._source, **options)  # type: ignore[arg-type]  # Nothing is written.
 
-    def check_pax_header(self, header: tarfile.TarInfo) -> None:
-        """Raises tarfile.ReadError if the records that follow are malformed or over a limit."""
+    def check_headers(self) -> None:
+        """Checks the headers of the next member without consuming them.
+
+        Raises tarfile.ReadError if a header is damaged, truncated or over a limit. By itself, tarfile would silently
+        treat a damaged or truncated header as the end of the archive.
+        """
+        if self._source.has_peeked:
+            return  # Older versions of tarfile call again after each extension header.
+        while (block := self._source.peek(tarfile.BLOCKSIZE)).strip(b"\0"):
+            try:
+                header = tarfile.TarInfo.frombuf(block, self.encoding, self.errors)
+            except tarfile.HeaderError as error:
+                raise tarfile.ReadError(f"neither a file nor the end of the archive: {error}") from None
+            if header.size < 0:
+                raise tarfile.ReadError("a header has a negative size")
+            if header.type not in _EXTENSION_TYPES:
+                return
+            self._check_extension(header)
+
+    def _check_extension(self, header: tarfile.TarInfo) -> None:
+        """Peeks at the data of an extension header. Raises tarfile.ReadError if it is malformed or over a limit."""
         if header.type == tarfile.XGLTYPE:
             self._global_bytes += header.size
             if self._global_bytes > _GLOBAL_BYTES_MAX:
                 raise tarfile.ReadError(f"the global pax headers are longer than {_GLOBAL_BYTES_MAX} bytes")
-        padded = header.size + -header.size % tarfile.BLOCKSIZE
-        self._record_count += _record_count(self._source.peek(padded), header.size)
-        if self._record_count > _RECORDS_MAX:
-            raise tarfile.ReadError(f"a file has more than {_RECORDS_MAX} pax records")
+        data = self._source.peek(header.size + -header.size % tarfile.BLOCKSIZE)
+        if header.type in _PAX_TYPES:
+            self._record_count += _record_count(data, header.size)
+            if self._record_count > _RECORDS_MAX:
+                raise tarfile.ReadError(f"a file has more than {_RECORDS_MAX} pax records")
 
     def next(self) -> tarfile.TarInfo | None:
         self._source.left = _DESCRIPTION_BYTES

@@ -479,6 +479,26 @@ def test_a_file_with_thousands_of_descriptions_is_a_bad_archive():
         next(members(io.BytesIO(name.tobuf(tarfile.GNU_FORMAT) * 2000), "tar"))
 
 
+def extension(kind, data):
+    info = tarfile.TarInfo("extension")
+    info.type, info.size = kind, len(data)
+    return info.tobuf(tarfile.GNU_FORMAT) + data + bytes(-len(data) % tarfile.BLOCKSIZE)
+
+
+@pytest.mark.parametrize(
+    "first",
+    [b"", extension(tarfile.GNUTYPE_LONGNAME, b"c/long\0"), extension(tarfile.XHDTYPE, b"6 a=b\n")],
+    ids=["alone", "after a long name", "after a pax header"],
+)
+def test_every_pax_header_of_a_member_is_checked_once(first):
+    def archive(record_count):
+        return io.BytesIO(first + extension(tarfile.XHDTYPE, b"6 c=d\n" * record_count) + tar(("c/o", b"x")))
+
+    assert [b"".join(member.pieces(10)) for member in members(archive(1000), "tar")] == [b"x"]
+    with pytest.raises(ArchiveError, match="more than 1024 pax records"):
+        next(members(archive(1025), "tar"))
+
+
 def test_memory_stays_flat_over_many_members():
     archive = io.BytesIO(tar(*((f"c/{number}", b"") for number in range(5000))))
     tracemalloc.start()
