@@ -1,20 +1,21 @@
 """Rows of containers as daemons write and remove them: those of the system's queues (.expiring_objects,
 .misplaced_objects), which are no objects, and those of objects that are gone.
 
-Rows are told directly to all primaries of the container, many in one request where a server takes that (UPDATE).
+Rows are told directly to all members of the container, many in one request where a server takes that (UPDATE). The
+source of a moving replica and its destination count as one replica, which has a row only if both have stored it.
 See doc/formats/objects.md and doc/formats/databases.md.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import HTTPStatus
 from objstore.peers.container_rows import UPDATE_NOT_UNDERSTOOD
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts, Unresponsive
@@ -65,13 +66,15 @@ class QueueRows:
         for start in range(0, len(updates), ROWS_AT_ONCE):
             some = updates[start : start + ROWS_AT_ONCE]
             partition, nodes = self._place(account, container)
-            needed = (len(nodes) + 1) // 2 if by_quorum else 1
+            needed = (_replica_count(nodes, nodes) + 1) // 2 if by_quorum else 1
             is_taken &= self._remove_some(some, partition, nodes, needed, one_by_one or len(some) == 1)
         return is_taken
 
     def add(self, row: ContainerUpdate) -> list[Reply | NodeFailure]:
         """Write one row, making the container where it is missing; what its primaries said."""
-        return self._send(*self._place(row.account, row.container), row)
+        partition, nodes = self._place(row.account, row.container)
+        replies = self._send(partition, nodes, row)
+        return [reply for node, reply in zip(nodes, replies, strict=True) if node.shares is None]
 
     def add_many(self, rows: Sequence[ContainerUpdate]) -> bool:
         """Write rows of one container, making it where it is missing; whether most of its primaries have taken every
@@ -81,34 +84,28 @@ class QueueRows:
             return False
         for start in range(1, len(rows), ROWS_AT_ONCE):
             some = rows[start : start + ROWS_AT_ONCE]
-            replies = self._send_several(*self._place(some[0].account, some[0].container), some)
-            if not _is_majority([_status(reply) == HTTPStatus.ACCEPTED for reply in replies]):
+            partition, nodes = self._place(some[0].account, some[0].container)
+            if not _is_majority(nodes, _accepted(self._send_several(partition, nodes, some))):
                 # Sharded, served by somebody who does not know UPDATE, or too many are away.
                 if not all(map(self._add_by_majority, some)):
                     return False
         return True
 
     def _add_by_majority(self, row: ContainerUpdate) -> bool:
-        return _is_majority([is_success(_status(reply)) for reply in self.add(row)])
+        partition, nodes = self._place(row.account, row.container)
+        return _is_majority(nodes, _succeeded(self._send(partition, nodes, row)))
 
     def _remove_some(
         self, updates: Sequence[ContainerUpdate], partition: int, nodes: Sequence[Node], needed: int, one_by_one: bool
     ) -> bool:
-        if one_by_one:
-            return self._remove_singly(updates, partition, nodes, needed)
-        replies = self._send_several(partition, nodes, updates)
-        needed -= sum(_status(reply) == HTTPStatus.ACCEPTED for reply in replies)
-        others = [reply.node for reply in replies if isinstance(reply, Reply) and reply.status in UPDATE_NOT_UNDERSTOOD]
-        is_taken_singly = self._remove_singly(updates, partition, others, needed) if others else False
-        return needed <= 0 or is_taken_singly
-
-    def _remove_singly(
-        self, updates: Sequence[ContainerUpdate], partition: int, nodes: Sequence[Node], needed: int
-    ) -> bool:
-        taken = 0
-        for update in updates:
-            taken += sum(is_success(_status(reply)) for reply in self._send(partition, nodes, update)) >= needed
-        return taken == len(updates)
+        accepted: list[Node] = []
+        others = nodes
+        if not one_by_one:
+            replies = self._send_several(partition, nodes, updates)
+            accepted = _accepted(replies)
+            others = [each.node for each in replies if isinstance(each, Reply) and each.status in UPDATE_NOT_UNDERSTOOD]
+        stored = [_succeeded(self._send(partition, others, update)) for update in updates] if others else [[]]
+        return all(_replica_count(nodes, [*accepted, *each]) >= needed for each in stored)
 
     def _send(self, partition: int, nodes: Sequence[Node], update: ContainerUpdate) -> list[Reply | NodeFailure]:
         path = f"/{partition}/{update.account}/{update.container}/{update.obj}"
@@ -130,13 +127,22 @@ class QueueRows:
     def _place(self, account: str, container: str) -> tuple[int, Sequence[Node]]:
         ring = self._ring()
         partition = ring.partition(self._secrets.digest(account, container))
-        return partition, ring.primaries(partition)
+        return partition, ring.members(partition)
 
 
-def _status(reply: Reply | NodeFailure) -> int:
-    """0: no answer."""
-    return reply.status if isinstance(reply, Reply) else 0
+def _succeeded(replies: Iterable[Reply | NodeFailure]) -> list[Node]:
+    return [reply.node for reply in replies if isinstance(reply, Reply) and reply.is_success]
 
 
-def _is_majority(taken: Sequence[bool]) -> bool:
-    return 2 * sum(taken) > len(taken)
+def _accepted(replies: Iterable[Reply | NodeFailure]) -> list[Node]:
+    return [reply.node for reply in replies if isinstance(reply, Reply) and reply.status == HTTPStatus.ACCEPTED]
+
+
+def _replica_count(members: Sequence[Node], stored: Collection[Node]) -> int:
+    """Returns the number of replicas whose members are all in `stored`."""
+    slots = {node: node.index if node.shares is None else node.shares for node in members}
+    return len(set(slots.values()) - {slot for node, slot in slots.items() if node not in stored})
+
+
+def _is_majority(members: Sequence[Node], stored: Collection[Node]) -> bool:
+    return 2 * _replica_count(members, stored) > _replica_count(members, members)

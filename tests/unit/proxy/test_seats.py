@@ -8,6 +8,7 @@ from itertools import combinations
 import pytest
 
 from objstore.proxy.app import app_factory
+from objstore.proxy.bucket_names import ClaimedNames
 from objstore.proxy.seats import Seats, seats_of
 from objstore.proxy.voters import Voters
 from objstore.ring import reload
@@ -167,6 +168,27 @@ def test_a_row_needs_both_members_of_the_shared_seat_once_both_are_in_sync(nodes
         kind == "container" and node in (A, refusing) and environ["REQUEST_METHOD"] in ("PUT", "UPDATE")
     )
     assert nodes.proxy().put(PATH, body=b"new").status == 503
+
+
+def bucket_names(proxy):
+    return ClaimedNames(proxy.app._services, proxy.app.infos)
+
+
+def test_a_bucket_name_that_is_released_during_a_move_is_free_at_once(nodes):
+    assert bucket_names(nodes.proxy()).claim({}, "photos", "AUTH_a") == "AUTH_a"
+    begin_move(nodes, is_in_sync=True)
+    claims = bucket_names(nodes.proxy())
+    claims.release("photos", "AUTH_a")
+    assert claims.claim({}, "photos", "AUTH_b") == "AUTH_b"
+
+
+@pytest.mark.parametrize("lost", [(A,), (C, D)], ids=["A", "the node of C and D"])
+def test_a_bucket_name_that_is_claimed_during_a_move_is_taken_for_the_previous_ring(nodes, lost):
+    begin_move(nodes, is_in_sync=False)
+    lose(nodes, *lost)
+    assert bucket_names(nodes.proxy()).claim({}, "photos", "AUTH_a") == "AUTH_a"
+    lose(nodes, B)
+    assert bucket_names(proxy_with(nodes, BEFORE)).claim({}, "photos", "AUTH_b") == "AUTH_a"
 
 
 @pytest.mark.parametrize(("other", "is_in_sync"), [(BEFORE, False), (BEFORE, True), (AFTER, True)], ids=str)
