@@ -27,13 +27,21 @@ _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
 
 
 def is_in_doubt(
-    services: Services, requests: Sequence[BackendRequest], replies: Iterable[WriteReply], rows: Place
+    services: Services,
+    requests: Sequence[BackendRequest],
+    replies: Iterable[WriteReply],
+    rows: Place,
+    *,
+    is_shard: bool = False,
 ) -> bool:
     """Whether fewer than a majority have the row, as far as is known. requests: of each slot of the write. rows: the
     place of the container."""
     replies = list(replies)
     if not any(LISTED in reply.headers for reply in replies):
         return False  # As a rule: the servers to tell were dealt out so that a majority hears of it (targets.py).
+    if is_shard:
+        # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
+        services.refresh_members(rows)
     return not is_majority(services, rows, takers(CONTAINER, requests, replies))
 
 

@@ -137,7 +137,7 @@ class Changes:
         # The ranges may have changed during the write, so the shard is taken from the requests that were sent.
         shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
         rows, routing = self._row_place(change, shard)
-        if not is_in_doubt(services, write.replicas.requests, write.replies, rows):
+        if not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
             return True
         headers = [*self.headers(change, Turn(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()

@@ -268,6 +268,12 @@ class Services:
         named = self._named.get(self._partition_key(place))
         return [node for node in place.members if named is None or node.id in named]
 
+    def refresh_members(self, place: Place) -> None:
+        """Queries the servers of a database for its primaries, which decide the members whose rows count."""
+        read = self.read_database(place, BackendRequest("HEAD", place.path, [("Host", "localhost")]))
+        if read.winner is not None:
+            read.winner.discard()
+
     def is_row_quorum(self, place: Place, stored: Collection[Node]) -> bool:
         """Whether every later listing of a database has a row that these of its members have stored."""
         seats = seats_of(place.members)

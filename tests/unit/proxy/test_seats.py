@@ -3,6 +3,7 @@
 import json
 import shutil
 from array import array
+from contextlib import closing
 from itertools import combinations
 
 import pytest
@@ -17,7 +18,9 @@ from objstore.ring.model import HASH_BITS, Move, Node, Ring, RingHeader
 from objstore.runtime.fs import Fs
 from objstore.runtime.votes import withhold
 from objstore.wire.times import NO_VOTE, naming
+from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
+from tests.support.sharding import Sharding
 from tests.support.storage_nodes import KINDS, PART_POWER, ProxyClient, StorageNodes
 
 ACCOUNT, CONTAINER, PATH = "/v1/AUTH_a", "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
@@ -136,6 +139,21 @@ def test_every_request_succeeds_with_one_drive_or_node_lost(nodes, is_in_sync, l
     assert proxy.delete(f"{PATH}-large").status == 204
     assert proxy.delete(CONTAINER).status == 204
     assert proxy.get(ACCOUNT).status == 200
+
+
+@pytest.mark.parametrize("is_in_sync", [False, True], ids=["D is empty", "D is in sync"])
+@pytest.mark.parametrize("lost", [(A,), (C, D)], ids=["A", "the node of C and D"])
+def test_a_sharded_container_is_served_with_one_drive_or_node_lost(nodes, is_in_sync, lost):
+    with closing(Replicas(nodes, "container")) as databases:
+        Sharding(databases, "AUTH_a/c", ["m"]).begin().finish()
+    begin_move(nodes, is_in_sync=is_in_sync)
+    lose(nodes, *lost)
+    proxy = nodes.proxy()
+    assert proxy.put(f"{CONTAINER}/a", body=b"new").status == 201
+    assert names(proxy.get(CONTAINER, query="format=json")) == ["a", "o"]
+    assert proxy.delete(CONTAINER).status == 409
+    assert proxy.delete(f"{CONTAINER}/a").status == proxy.delete(PATH).status == 204
+    assert proxy.delete(CONTAINER).status == 204
 
 
 WRITES = {

@@ -2,6 +2,7 @@
 
 import shutil
 from array import array
+from contextlib import closing
 
 import pytest
 
@@ -10,7 +11,9 @@ from objstore.proxy.voters import Voters
 from objstore.ring.fileformat import load, save
 from objstore.ring.model import HASH_BITS, Node, Ring, RingHeader
 from objstore.wire.times import NO_VOTE, naming
+from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
+from tests.support.sharding import Sharding
 from tests.support.storage_nodes import KINDS, PART_POWER, ProxyClient, StorageNodes
 
 CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
@@ -107,6 +110,27 @@ def test_it_acknowledges_what_others_will_find(nodes, late, method, headers, bod
 
 @pytest.mark.parametrize(("gone", "status"), [(B, 503), (C, 201)], ids=["one who stays", "who has left"])
 def test_it_acknowledges_rows_that_others_will_list(nodes, late, gone, status):
+    nodes.refuses = lambda kind, node, environ: (
+        (kind, node) == ("container", gone) and environ["REQUEST_METHOD"] in ("PUT", "UPDATE")
+    )
+    assert late.put(PATH, body=b"a").status == status
+
+
+@pytest.mark.parametrize(("gone", "status"), [(B, 503), (C, 201)], ids=["one who stays", "who has left"])
+def test_it_acknowledges_rows_of_a_shard_that_others_will_list(nodes, late, gone, status):
+    with closing(Replicas(nodes, "container")) as databases:
+
+        def partition(path):
+            return databases.order(names=tuple(path.split("/")))[1]
+
+        # In the root's partition, the shard would share what the proxy learns from the root's lease.
+        plans = (Sharding(databases, "AUTH_a/c", ["m"]) for _ in range(100))
+        next(each for each in plans if partition(each.shards[1].name) != partition(each.path)).begin().finish()
+    left = nodes.device_root(C) / f"sd{C}" / "containers"
+    nodes.stop(C)
+    shutil.rmtree(left)
+    shutil.copytree(nodes.device_root(D) / f"sd{D}" / "containers", left)
+    nodes.start(C)
     nodes.refuses = lambda kind, node, environ: (
         (kind, node) == ("container", gone) and environ["REQUEST_METHOD"] in ("PUT", "UPDATE")
     )
