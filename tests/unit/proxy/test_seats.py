@@ -3,11 +3,13 @@
 import json
 import shutil
 from array import array
+from contextlib import closing
 from itertools import combinations
 
 import pytest
 
 from objstore.proxy.app import app_factory
+from objstore.proxy.bucket_names import ClaimedNames
 from objstore.proxy.seats import Seats, seats_of
 from objstore.proxy.voters import Voters
 from objstore.ring import reload
@@ -16,7 +18,9 @@ from objstore.ring.model import HASH_BITS, Move, Node, Ring, RingHeader
 from objstore.runtime.fs import Fs
 from objstore.runtime.votes import withhold
 from objstore.wire.times import NO_VOTE, naming
+from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
+from tests.support.sharding import Sharding
 from tests.support.storage_nodes import KINDS, PART_POWER, ProxyClient, StorageNodes
 
 ACCOUNT, CONTAINER, PATH = "/v1/AUTH_a", "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
@@ -137,6 +141,21 @@ def test_every_request_succeeds_with_one_drive_or_node_lost(nodes, is_in_sync, l
     assert proxy.get(ACCOUNT).status == 200
 
 
+@pytest.mark.parametrize("is_in_sync", [False, True], ids=["D is empty", "D is in sync"])
+@pytest.mark.parametrize("lost", [(A,), (C, D)], ids=["A", "the node of C and D"])
+def test_a_sharded_container_is_served_with_one_drive_or_node_lost(nodes, is_in_sync, lost):
+    with closing(Replicas(nodes, "container")) as databases:
+        Sharding(databases, "AUTH_a/c", ["m"]).begin().finish()
+    begin_move(nodes, is_in_sync=is_in_sync)
+    lose(nodes, *lost)
+    proxy = nodes.proxy()
+    assert proxy.put(f"{CONTAINER}/a", body=b"new").status == 201
+    assert names(proxy.get(CONTAINER, query="format=json")) == ["a", "o"]
+    assert proxy.delete(CONTAINER).status == 409
+    assert proxy.delete(f"{CONTAINER}/a").status == proxy.delete(PATH).status == 204
+    assert proxy.delete(CONTAINER).status == 204
+
+
 WRITES = {
     "small": ("PUT", {}, b"a"),
     "large": ("PUT", {}, b"a" * 100_000),
@@ -167,6 +186,27 @@ def test_a_row_needs_both_members_of_the_shared_seat_once_both_are_in_sync(nodes
         kind == "container" and node in (A, refusing) and environ["REQUEST_METHOD"] in ("PUT", "UPDATE")
     )
     assert nodes.proxy().put(PATH, body=b"new").status == 503
+
+
+def bucket_names(proxy):
+    return ClaimedNames(proxy.app._services, proxy.app.infos)
+
+
+def test_a_bucket_name_that_is_released_during_a_move_is_free_at_once(nodes):
+    assert bucket_names(nodes.proxy()).claim({}, "photos", "AUTH_a") == "AUTH_a"
+    begin_move(nodes, is_in_sync=True)
+    claims = bucket_names(nodes.proxy())
+    claims.release("photos", "AUTH_a")
+    assert claims.claim({}, "photos", "AUTH_b") == "AUTH_b"
+
+
+@pytest.mark.parametrize("lost", [(A,), (C, D)], ids=["A", "the node of C and D"])
+def test_a_bucket_name_that_is_claimed_during_a_move_is_taken_for_the_previous_ring(nodes, lost):
+    begin_move(nodes, is_in_sync=False)
+    lose(nodes, *lost)
+    assert bucket_names(nodes.proxy()).claim({}, "photos", "AUTH_a") == "AUTH_a"
+    lose(nodes, B)
+    assert bucket_names(proxy_with(nodes, BEFORE)).claim({}, "photos", "AUTH_b") == "AUTH_a"
 
 
 @pytest.mark.parametrize(("other", "is_in_sync"), [(BEFORE, False), (BEFORE, True), (AFTER, True)], ids=str)
