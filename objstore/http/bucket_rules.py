@@ -30,6 +30,7 @@ from objstore.core.grants import Grants, owner_of
 from objstore.core.grounds import BUCKET_ACL, OBJECT_ACL, POLICY
 from objstore.core.info import ObjectInfo
 from objstore.core.names import text_of, wsgi_of
+from objstore.core.object_tags import stored_tags
 from objstore.core.operation import GrantedBy, Operation, Permission
 from objstore.core.s3_actions import ABOUT_THE_POLICY, BY_BUCKET_ACL, BY_LISTS, BY_OBJECT_ACL, OWNERS_ALONE
 from objstore.http.condition_values import ConditionValues
@@ -45,7 +46,7 @@ from objstore.http.environ import (
     client_path_of,
 )
 from objstore.http.identity import IDENTITY, Identity
-from objstore.http.operations import operation_of, stored_tags
+from objstore.http.operations import operation_of
 from objstore.http.operations import visible_container as visible_container
 from objstore.http.request import Request
 from objstore.http.response import Response, page

@@ -9,15 +9,14 @@ are then authorized as what the client sent. A request made by subrequest.child_
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
-from itertools import count, takewhile
-from urllib.parse import parse_qsl
 
 from objstore.core.condition_keys import COPY_SOURCE, REQUEST_TAG
 from objstore.core.errors import BadRequest
 from objstore.core.headers import environ_key
 from objstore.core.names import RESERVED
+from objstore.core.object_tags import stored_tags
 from objstore.core.operation import GrantedBy, Operation, Permission, Values, tag_values
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http import environ as keys
@@ -27,8 +26,6 @@ from objstore.http.query import parameter
 from objstore.http.request import Request
 
 VERSION_PARAMETER = "version-id"
-TAGS_HEADER = "x-object-transient-sysmeta-s3-tags"
-"""Holds an object's tags, encoded as a query. A long set continues in headers that end in -1, -2 (s3/tags)."""
 
 _OBJECT_ACTIONS = {"GET": "s3:GetObject", "HEAD": "s3:GetObject", "DELETE": "s3:DeleteObject"}
 _VERSION_ACTIONS = {"s3:GetObject": "s3:GetObjectVersion", "s3:DeleteObject": "s3:DeleteObjectVersion"}
@@ -93,12 +90,6 @@ def requested_version(environ: Environ) -> str:
 def sets_expiry(environ: Environ) -> bool:
     """Whether a PUT or POST schedules the deletion of its object."""
     return any(key in environ for key in _EXPIRY_KEYS)
-
-
-def stored_tags(header: Callable[[str], str | None]) -> list[tuple[str, str]]:
-    """The tags in an object's stored headers. header: returns the value for a name in lower case."""
-    pieces = (header(f"{TAGS_HEADER}-{index}" if index else TAGS_HEADER) or "" for index in count())
-    return parse_qsl("".join(takewhile(bool, pieces)), keep_blank_values=True)
 
 
 def visible_container(container: str) -> str:

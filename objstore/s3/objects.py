@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from objstore.core.object_tags import TAGS_HEADER
 from objstore.core.ranges import Span
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID
@@ -69,7 +70,7 @@ def read(call: Call) -> Response:
         headers["x-amz-expiration"] = expiration(inner["x-delete-at"])
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
-    if inner.get(tags.OF_OBJECT):
+    if inner.get(TAGS_HEADER):
         headers["x-amz-tagging-count"] = str(tags.number(inner))
     checksum = Checksum.load(inner.get(checksums.STORED, "")) if "HTTP_X_AMZ_CHECKSUM_MODE" in call.environ else None
     if checksum is not None and answer.status == HTTPStatus.OK:

@@ -2,7 +2,7 @@
 
 A set is written as in the header x-amz-tagging, `project=moon&owner=Jos%C3%A9`, by the order of keys, and stored in
 
-    X-Object-Transient-Sysmeta-S3-Tags    of an object; what is too long for one header goes on in …-1, …-2
+    X-Object-Transient-Sysmeta-S3-Tags    of an object, as core/object_tags has it
     X-Container-Sysmeta-S3-Tags           of a bucket, as core/long_values has it
 
 Limits: docs.aws.amazon.com/AmazonS3/latest/userguide/object-tagging.html, and API_control_S3Tag.html beside the API.
@@ -12,16 +12,15 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Iterable, Mapping
-from itertools import count, takewhile
 from urllib.parse import parse_qsl, quote
 from xml.etree.ElementTree import Element
 
 from objstore.core.headers import environ_key
+from objstore.core.object_tags import TAGS_HEADER, decode_tags, encoded_tags, stored_tags, tags_header
 from objstore.s3.documents import Content, document, parsed
 from objstore.s3.errors import S3Error
 
 Tags = Mapping[str, str]
-OF_OBJECT = "x-object-transient-sysmeta-s3-tags"
 OF_BUCKET = "s3-tags"
 """Among the system metadata of its container."""
 OBJECT_TAGS_MAX, BUCKET_TAGS_MAX = 10, 50
@@ -101,7 +100,7 @@ def text(tags: Tags) -> str:
 
 def of_text(text: str) -> Tags:
     """The inverse of text()."""
-    return dict(parse_qsl(text, keep_blank_values=True))
+    return dict(decode_tags(text))
 
 
 def stored(tags: Tags, replaced: Iterable[str] = ()) -> dict[str, str]:
@@ -109,27 +108,19 @@ def stored(tags: Tags, replaced: Iterable[str] = ()) -> dict[str, str]:
     the set does not need are emptied."""
     whole = text(tags)
     pieces = [whole[start : start + _PIECE] for start in range(0, len(whole), _PIECE)]
-    emptied = {each: "" for each in replaced if each == OF_OBJECT or each.startswith(f"{OF_OBJECT}-")}
-    return emptied | {_name(index): piece for index, piece in enumerate(pieces)}
+    emptied = {each: "" for each in replaced if each == TAGS_HEADER or each.startswith(f"{TAGS_HEADER}-")}
+    return emptied | {tags_header(index): piece for index, piece in enumerate(pieces)}
 
 
 def load(headers: Mapping[str, str]) -> Tags:
     """Of an object. headers: lower-case names, of an answer about it."""
-    return of_text(_whole(headers))
+    return dict(stored_tags(headers.get))
 
 
 def number(headers: Mapping[str, str]) -> int:
     """How many tags load() finds."""
-    whole = _whole(headers)
+    whole = encoded_tags(headers.get)
     return whole.count("&") + 1 if whole else 0
-
-
-def _whole(headers: Mapping[str, str]) -> str:
-    return "".join(takewhile(bool, (headers.get(_name(index), "") for index in count())))
-
-
-def _name(index: int) -> str:
-    return f"{OF_OBJECT}-{index}" if index else OF_OBJECT
 
 
 def of_upload(environ: Mapping[str, str]) -> dict[str, str]:

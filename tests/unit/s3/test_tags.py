@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.core.object_tags import TAGS_HEADER
 from objstore.http.response import Response
 from objstore.s3 import routes, tags
 from objstore.s3.errors import S3Error
@@ -119,7 +120,7 @@ def test_an_upload_brings_its_tags_and_an_answer_counts_them():
     call = make_call("PUT", key="a.txt", headers={"x-amz-tagging": "foo=bar&bar"}, app=app, body=b"x")
     assert routes.operation_of("PUT", call.target, call.query)(call).status == 200
     assert app.last["HTTP_X_OBJECT_TRANSIENT_SYSMETA_S3_TAGS"] == "bar=&foo=bar"
-    answer = Response(200, {"etag": "0" * 32, tags.OF_OBJECT: "bar=&foo=bar"})
+    answer = Response(200, {"etag": "0" * 32, TAGS_HEADER: "bar=&foo=bar"})
     call = make_call("HEAD", key="a.txt", app=RecordingApp(answer))
     assert routes.operation_of("HEAD", call.target, call.query)(call).headers["x-amz-tagging-count"] == "2"
 
@@ -144,7 +145,7 @@ def test_an_upload_with_a_tag_that_cannot_be_stores_nothing():
 )
 def test_a_copy_has_the_tags_of_its_source_or_others(headers, stored):
     answers = {
-        "HEAD": {"etag": "0" * 32, tags.OF_OBJECT: "a=b"},
+        "HEAD": {"etag": "0" * 32, TAGS_HEADER: "a=b"},
         "PUT": {"last-modified": "Thu, 01 Jan 2026 00:00:00 GMT"},
     }
     app = RecordingApp(lambda environ: Response(200, dict(answers[environ["REQUEST_METHOD"]])))
