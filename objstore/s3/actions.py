@@ -16,6 +16,7 @@ from objstore.core.headers import environ_key
 from objstore.core.operation import GrantedBy, Permission, Values, copy_source_value, tag_values
 from objstore.core.policy_conditions import JUDGED_HEADERS
 from objstore.http.environ import S3_REQUEST, Environ, S3Request
+from objstore.s3.authentication import Signed
 from objstore.s3.target import Target
 
 _OF_BUCKETS = {
@@ -95,7 +96,9 @@ def action_of(method: str, target: Target, query: Mapping[str, str]) -> str:
     return f"s3:{name}" if name else ""
 
 
-def s3_request(environ: Mapping[str, Any], target: Target, query: Mapping[str, str]) -> S3Request:
+def s3_request(
+    environ: Mapping[str, Any], target: Target, query: Mapping[str, str], signed: Signed | None
+) -> S3Request:
     method: str = environ["REQUEST_METHOD"]
     if query or target.bucket is None:
         action = action_of(method, target, query)
@@ -113,7 +116,8 @@ def s3_request(environ: Mapping[str, Any], target: Target, query: Mapping[str, s
         target.key,
         query,
         headers,
-        *_signature(environ, query),
+        "" if signed is None else signed.version,
+        signed is not None and signed.is_url,
         {} if is_plain else _values(method, query, headers),
     )
 
@@ -162,18 +166,6 @@ def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -
     if _TAGGING in headers and "tagging" not in query:
         return values | tag_values(parse_qsl(headers[_TAGGING], keep_blank_values=True))
     return values
-
-
-def _signature(environ: Mapping[str, Any], query: Mapping[str, str]) -> tuple[str, bool]:
-    """Returns (version, whether it is in the URL) of the signature that s3/authentication has verified."""
-    authorization: str = environ.get("HTTP_AUTHORIZATION", "")
-    if authorization.startswith("AWS4-"):
-        return "AWS4-HMAC-SHA256", False
-    if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
-        return "AWS4-HMAC-SHA256", True
-    if authorization.startswith("AWS "):
-        return "AWS", False
-    return ("AWS", True) if "AWSAccessKeyId" in query else ("", False)
 
 
 def _text(value: str) -> str:

@@ -30,11 +30,19 @@ _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyI
 
 
 class Signed(NamedTuple):
-    """A signature that holds. content: what was signed of the body: its SHA-256, or the name of a way to send it.
-    signer: of the chunks of such a body. region: in which the client takes this store to be, '' where it says none."""
+    """A verified signature.
+
+    content: The signed x-amz-content-sha256: the SHA-256 of the body, or the name of a transfer mode.
+    version: The signature version, spelled as the condition key s3:signatureversion spells it.
+    is_url: Whether the signature is in the URL rather than in the Authorization header.
+    signer: Verifies the chunks of a body that is sent in signed chunks.
+    region: The region that the client signed for, or '' if the signature names none.
+    """
 
     key: AccessKey
     content: str
+    version: str
+    is_url: bool
     signer: ChunkSigner | None = None
     region: str = ""
 
@@ -99,7 +107,7 @@ class Authentication:
         if content in SIGNED_CHUNKS:
             chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)
             signer = ChunkSigner(chunk_key, claim.stamp, claim.scope, claim.signature)
-        return Signed(key, content, signer, claim.region)
+        return Signed(key, content, signature_v4.ALGORITHM, claim.lifetime_s is not None, signer, claim.region)
 
     def _check_time(self, claim: signature_v4.Claim, now_s: float) -> None:
         at_s = _seconds(claim.stamp)
@@ -145,7 +153,7 @@ class Authentication:
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
             raise S3Error("InvalidRequest", "A body in signed chunks needs signature version 4.")
-        return Signed(key, content)
+        return Signed(key, content, signature_v2.VERSION, is_url=not authorization)
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
         """token: without one a temporary key is none."""

@@ -96,7 +96,7 @@ class Call:
         self.settings = settings
         self._app = app
         self._account = account
-        environ[keys.S3_REQUEST] = s3_request(environ, target, query)
+        environ[keys.S3_REQUEST] = s3_request(environ, target, query, signed)
 
     def header(self, name: str) -> str | None:
         """The value of a request's header, a WSGI string."""

@@ -18,7 +18,8 @@ from objstore.s3.errors import S3Error
 from objstore.s3.query import Query, query_of, signed_name
 from objstore.s3.target import SUBRESOURCES
 
-PREFIX = "AWS "
+VERSION = "AWS"
+PREFIX = f"{VERSION} "
 _SIGNED_PARAMETERS = SUBRESOURCES | {
     "partNumber", "response-cache-control", "response-content-disposition", "response-content-encoding",
     "response-content-language", "response-content-type", "response-expires", "select-type", "versionId",

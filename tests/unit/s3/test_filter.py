@@ -4,10 +4,11 @@ import time
 
 import pytest
 
+from objstore.http.environ import S3_REQUEST
 from objstore.http.response import Response
 from tests.s3.signing import Signer
 from tests.support.pipeline import RecordingApp, make_environ
-from tests.unit.s3.world import OK, SECRET, World
+from tests.unit.s3.world import HOST, OK, SECRET, World
 
 
 @pytest.mark.parametrize(
@@ -66,6 +67,21 @@ def test_a_setting_selects_where_version_2_is_accepted(settings, of_url, of_head
     headers = signer.header_v2("GET", "/photos/a", {}, time.time())
     assert world.ask("GET", url, is_signed=False).status == of_url
     assert world.ask("GET", "/photos/a", headers=headers, is_signed=False).status == of_header
+
+
+def test_authorization_is_told_how_the_request_was_signed():
+    world, signer = World(OK, allow_signature_v2="yes"), Signer("admin:admin", SECRET)
+
+    def signature(target, headers=(), is_signed=False):
+        assert world.ask("GET", target, headers=headers, is_signed=is_signed).status == 200
+        request = world.inner.last[S3_REQUEST]
+        return request.signature, request.is_url
+
+    assert signature("/photos/a") == ("", False)
+    assert signature("/photos/a", is_signed=True) == ("AWS4-HMAC-SHA256", False)
+    assert signature(signer.url("GET", "/photos/a", {"host": HOST}, 60, time.time())) == ("AWS4-HMAC-SHA256", True)
+    assert signature("/photos/a", signer.header_v2("GET", "/photos/a", {}, time.time())) == ("AWS", False)
+    assert signature(signer.url_v2("GET", "/photos/a", {}, 60, time.time())) == ("AWS", True)
 
 
 def test_a_signed_request_is_one_of_the_storage_api():
