@@ -64,6 +64,20 @@ def test_hosts_are_taken_for_paths_or_refused(cluster):
     assert get_of_host(cluster, b"a..b").status == 400
 
 
+def test_an_anonymous_path_style_read_reaches_s3_past_domain_remap(cluster):
+    assert cluster.request("PUT", "/site", None, {"X-Container-Read": ".r:*"})[0] == 201
+    assert cluster.request("PUT", "/site/page", b"public")[0] == 201
+    status, headers, body = cluster.raw_request("GET", "/site/page")
+    assert (status, body) == (200, b"public") and "x-amz-request-id" in headers
+    status, _, body = cluster.raw_request("GET", "/no-such-site/page")
+    assert status == 404 and b"<Code>NoSuchBucket</Code>" in body
+    # On a host that names an account, the same path belongs to the Swift API.
+    head = head_bytes(b"GET", b"/site/page", b"HTTP/1.1", [(b"Host", b"AUTH-admin.objects.example")])
+    remapped = exchange(cluster.address, Outgoing(head, b"", is_head=False), timeout_s=PATIENCE_S)
+    assert (remapped.status, remapped.body) == (200, b"public")
+    assert "x-amz-request-id" not in {name.lower() for name, _ in remapped.headers}
+
+
 def test_rates_of_devices_change_while_the_server_runs(cluster):
     for _ in range(5):
         assert cluster.request("GET", "/c/o")[0] == 200
