@@ -34,17 +34,8 @@ from objstore.core.object_tags import stored_tags
 from objstore.core.operation import GrantedBy, Operation, Permission
 from objstore.core.s3_actions import ABOUT_THE_POLICY, BY_BUCKET_ACL, BY_LISTS, BY_OBJECT_ACL, OWNERS_ALONE
 from objstore.http.condition_values import ConditionValues
-from objstore.http.environ import (
-    ACL,
-    AUTHORIZE,
-    GROUND,
-    INFO,
-    OWNER,
-    REMOTE_USER,
-    Authorize,
-    Environ,
-    client_path_of,
-)
+from objstore.http.environ import ACL, AUTHORIZE, GROUND, INFO, OWNER, REMOTE_USER, Environ, client_path_of
+from objstore.http.hooks import Authorize
 from objstore.http.identity import IDENTITY, Identity
 from objstore.http.operations import operation_of
 from objstore.http.operations import visible_container as visible_container

@@ -8,25 +8,24 @@ something to do. Every head has a deadline from its first byte on.
 from __future__ import annotations
 
 import itertools
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
-from objstore.http.environ import FINISH, RAW_TARGET, Environ
-from objstore.http.exchange import Exchange, http_date
+from objstore.http.environ import FINISH, RAW_TARGET, Environ, WSGIApp
+from objstore.http.exchange import Exchange, Host, http_date
+from objstore.http.gateways import TrustedGateways
 from objstore.http.head import HeadError, HeadScanner, RequestHead, head_bytes, parse_request
 from objstore.http.input import RequestInput
 from objstore.http.lines import LineAnswers, LineError
 from objstore.http.pace import PacedBody
 from objstore.http.proxy_line import LINE_BYTES, client_address
+from objstore.http.server_limits import ServerLimits
 from objstore.http.sink import ClientSink
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.stream import BodyStream, PlainStream, Stream
 from objstore.http.yielding import YieldingBody
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
-
-if TYPE_CHECKING:
-    from objstore.http.server import Server
 
 __all__ = ["ServerConnection"]
 
@@ -35,6 +34,26 @@ _TURNS = 8
 """Exchanges in a row before other connections get their turn."""
 _BARE = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_URI_TOO_LONG)
 """Statuses that Swift's HTTP layer answers without Date and text."""
+
+
+class ConnectionOwner(Host, Protocol):
+    """The part of the server that its connections use.
+
+    environ: The entries that every request's environ starts with.
+    parked: The connections that are waiting for a request head, longest wait first.
+    """
+
+    app: WSGIApp
+    limits: ServerLimits
+    gateways: TrustedGateways | None
+    environ: Environ
+    parked: dict[ServerConnection, None]
+
+    def work_on(self, connection: ServerConnection) -> None:
+        """Runs the connection in a green thread."""
+
+    def closed(self, connection: ServerConnection) -> None:
+        """Forgets a connection that has been closed."""
 
 
 class ServerConnection:
@@ -58,7 +77,7 @@ class ServerConnection:
     )
 
     def __init__(
-        self, server: Server, stream: Stream, client: tuple[str, str], proxied: PlainStream | None = None
+        self, server: ConnectionOwner, stream: Stream, client: tuple[str, str], proxied: PlainStream | None = None
     ) -> None:
         """client: its address and port. proxied: the plain socket whose first bytes are a
         PROXY line, where the server asks for one."""

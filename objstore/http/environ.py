@@ -7,16 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.operation import Permission, Values
-
-if TYPE_CHECKING:
-    from objstore.http.body import TransferBody
-    from objstore.http.request import Request
-    from objstore.http.response import Response
+from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
 StartResponse = Callable[..., Any]
@@ -110,11 +106,6 @@ CLIENT_HOST = "objstore.client_host"
 REMOTE_USER = "REMOTE_USER"
 RAW_TARGET = "objstore.raw_target"
 """The request target exactly as it came, as a WSGI string."""
-
-Authorize = Callable[["Request"], "Response | None"]
-BeforeCommit = Callable[[], "Response | None"]
-"""Called when the whole body has come and is the right one, and before any server may keep it: None lets it be stored,
-a response refuses it. Object servers wait meanwhile for the end of a body above 64 KiB, a minute by default."""
 
 
 @dataclass(slots=True)
@@ -256,16 +247,6 @@ class SmallObjectService(Protocol):
         """The body of each that whoever makes the request may read and that is what it is known to be: ETag, size, and
         no link or manifest. None for the others, whatever the reason: a GET finds out. Those that are still
         arriving are used in this order, raise BodyInterrupted when they break off, and are all closed."""
-
-
-class ScriptRules(Protocol):
-    """CORS for what a filter answers that is no account's. Answers about accounts get theirs from the proxy."""
-
-    def preflight(self, request: Request, methods: str) -> Response:
-        """The answer to OPTIONS. methods: of the Allow header."""
-
-    def decorate(self, origin: str, headers: dict[str, str], exposed: Iterable[str] = ()) -> None:
-        """Add what a script needs to read an answer. exposed: lower-case names of headers that it may see besides."""
 
 
 class UploadFooters(Protocol):

@@ -14,14 +14,12 @@ import socket
 import ssl
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from typing import Any
 
 from objstore.http.connection import ServerConnection
 from objstore.http.environ import Environ, Note, WSGIApp
-from objstore.http.framing import FramingLimits
 from objstore.http.gateways import TrustedGateways
-from objstore.http.head import HeadLimits
+from objstore.http.server_limits import ServerLimits
 from objstore.http.stream import PlainStream, prepare
 from objstore.http.tls import TlsStream
 from objstore.runtime import green
@@ -36,29 +34,6 @@ _CROWD = 1000
 """Connections at once that leave behind enough freed memory to give back."""
 _AFTER_CROWD_S = 1.0
 _WORKERS_KEPT = 64
-
-
-@dataclass(frozen=True, slots=True)
-class ServerLimits:
-    """Bounds of what clients may cost. Times in seconds.
-
-    head_timeout_s: from the first byte of a head (or the connection) to its last. keepalive_timeout_s: idle between
-    requests. client_timeout_s: every wait for a byte of body, either way. body_bytes_per_s:
-    the least rate of a request body (http/pace.py); 0: none. discard_bytes: how much of an unread request
-    body is read away to keep the connection. linger_s: reading after the last answer so that it arrives,
-    until the client is silent for so long; linger_most_s: in all.
-    """
-
-    head: HeadLimits = field(default_factory=HeadLimits)
-    framing: FramingLimits = field(default_factory=FramingLimits)
-    head_timeout_s: float = 30.0
-    keepalive_timeout_s: float = 60.0
-    client_timeout_s: float = 60.0
-    body_bytes_per_s: float = 0.0
-    discard_bytes: int = 65536
-    linger_s: float = 2.0
-    linger_most_s: float = 30.0
-    max_connections: int = 16384
 
 
 class Server:

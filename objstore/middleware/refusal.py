@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from objstore.http.environ import AUTHORIZE, AUTHORIZE_OVERRIDE, REMOTE_USER, Authorize, Environ
+from objstore.http.environ import AUTHORIZE, AUTHORIZE_OVERRIDE, REMOTE_USER, Environ
+from objstore.http.hooks import Authorize
 from objstore.http.request import Request
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus

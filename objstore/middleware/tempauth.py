@@ -35,12 +35,12 @@ from objstore.http.environ import (
     RESELLER,
     SCRIPTS,
     Environ,
-    ScriptRules,
     StartResponse,
     WSGIApp,
     client_path_of,
 )
 from objstore.http.gateways import url_scheme
+from objstore.http.hooks import ScriptRules
 from objstore.http.request import Request
 from objstore.http.response import HTML, Response, page
 from objstore.http.status import HTTPStatus

@@ -24,7 +24,8 @@ from typing import NamedTuple
 from objstore.core.conditional import OF_WRITES
 from objstore.core.headers import title
 from objstore.core.timestamp import Timestamp
-from objstore.http.environ import CONDITION, BeforeCommit
+from objstore.http.environ import CONDITION
+from objstore.http.hooks import BeforeCommit
 from objstore.http.request import Request
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus, is_success

@@ -13,7 +13,8 @@ from objstore.core.errors import WrongBody
 from objstore.core.headers import title
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
-from objstore.http.environ import BEFORE_COMMIT, UPLOAD_FOOTERS, BeforeCommit
+from objstore.http.environ import BEFORE_COMMIT, UPLOAD_FOOTERS
+from objstore.http.hooks import BeforeCommit
 from objstore.http.request import Request
 from objstore.http.response import HTML, Response, page
 from objstore.http.status import HTTPStatus

@@ -66,7 +66,7 @@ class Guard(Protocol):
     """A condition of a write (conditions.py)."""
 
     def refusal(self) -> Response | None:
-        """http.environ.BeforeCommit."""
+        """http.hooks.BeforeCommit."""
 
 
 class Call:

@@ -18,7 +18,8 @@ from typing import Any, Protocol
 from objstore.core.errors import BadRequest
 from objstore.core.headers import title
 from objstore.http.body import RequestBody
-from objstore.http.environ import BEFORE_COMMIT, UPLOAD_FOOTERS, BeforeCommit, Environ
+from objstore.http.environ import BEFORE_COMMIT, UPLOAD_FOOTERS, Environ
+from objstore.http.hooks import BeforeCommit
 from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
 from objstore.s3 import checksums
@@ -212,7 +213,7 @@ class Payload:
         return {title(checksums.STORED): self.checksum.stored}
 
     def refusal(self) -> Response | None:
-        """http.environ.BeforeCommit. What it says is for the filter, which knows more."""
+        """http.hooks.BeforeCommit. What it says is for the filter, which knows more."""
         try:
             self.finish()
         except S3Error as error:

@@ -15,7 +15,8 @@ from objstore.core.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.core.row_etag import joined
 from objstore.http import environ as keys
-from objstore.http.environ import BeforeCommit, Environ, WSGIApp
+from objstore.http.environ import Environ, WSGIApp
+from objstore.http.hooks import BeforeCommit
 from objstore.http.listing_rows import LISTING_BYTES_MAX, Row
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus

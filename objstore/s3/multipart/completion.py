@@ -229,7 +229,7 @@ class _Commit:
         self._upload = upload
 
     def refusal(self) -> Response | None:
-        """http.environ.BeforeCommit."""
+        """http.hooks.BeforeCommit."""
         try:
             self._upload.begun(is_newest=True)
         except S3Error as error:

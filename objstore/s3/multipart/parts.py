@@ -98,7 +98,7 @@ class _End:
         self._payload = payload
 
     def refusal(self) -> Response | None:
-        """http.environ.BeforeCommit: what is wrong with the body, or that the part it replaces cannot be noted."""
+        """http.hooks.BeforeCommit: what is wrong with the body, or that the part it replaces cannot be noted."""
         refused = self._payload.refusal()
         if refused is not None:
             return refused
