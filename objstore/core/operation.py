@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import NamedTuple
 
 from objstore.core.condition_keys import REQUEST_TAG, REQUEST_TAG_KEYS
 
@@ -68,6 +69,29 @@ class Operation:
     @property
     def resource(self) -> str:
         return self.bucket if self.key is None else f"{self.bucket}/{self.key}"
+
+
+class S3Request(NamedTuple):
+    """A request of the S3 API, parsed for authorization (s3/actions).
+
+    action: the main action, as policies name it. It covers the subrequests on this container and object (None for the
+        container itself). Subrequests on other names are operations of their own.
+    further: the permissions for the request's other effects.
+    headers: the x-amz-… headers that authorization reads, by environ key.
+    signature: the value of the condition key s3:signatureversion, or '' if the request is not signed.
+    is_url: whether the signature is in the URL.
+    values: the condition values that the operation acts on.
+    """
+
+    action: str
+    further: tuple[Permission, ...]
+    container: str | None
+    obj: str | None
+    query: Mapping[str, str]
+    headers: Mapping[str, str]
+    signature: str
+    is_url: bool
+    values: Values
 
 
 def tag_values(tags: Iterable[tuple[str, str]]) -> dict[str, tuple[str, ...]]:

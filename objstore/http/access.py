@@ -12,6 +12,7 @@ from objstore.core.bucket_access import BucketAccess, bucket_access
 from objstore.core.errors import InvalidName
 from objstore.core.info import ContainerInfo
 from objstore.core.names import text_of
+from objstore.core.operation import S3Request
 from objstore.core.s3_actions import BY_LISTS
 from objstore.http import bucket_rules
 from objstore.http.access_keys import Session
@@ -26,7 +27,6 @@ from objstore.http.environ import (
     SOURCE,
     Environ,
     InfoService,
-    S3Request,
     client_path_of,
 )
 from objstore.http.operations import visible_container

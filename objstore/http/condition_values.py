@@ -15,9 +15,9 @@ from objstore.core.bucket_policy import ANONYMOUS
 from objstore.core.condition_keys import EXISTING_TAG, applies_to
 from objstore.core.grants import arn_of
 from objstore.core.object_tags import stored_tags
-from objstore.core.operation import NULL_VERSION_MARK, Values
+from objstore.core.operation import NULL_VERSION_MARK, S3Request, Values
 from objstore.http.access_keys import Session
-from objstore.http.environ import REGION, S3_REQUEST, SESSION, Environ, S3Request
+from objstore.http.environ import REGION, S3_REQUEST, SESSION, Environ
 
 _DEFAULT_REGION = "us-east-1"
 

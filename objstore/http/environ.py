@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
-from objstore.core.operation import Permission, Values
 from objstore.http.body import TransferBody
 
 Environ = dict[str, Any]
@@ -136,29 +135,6 @@ def outcome_of(
     code = status[:3]
     first_byte_s = (ended if first is None else first) - began
     return Outcome(int(code) if code.isdigit() else 0, received, sent, ended - began, first_byte_s, is_complete)
-
-
-class S3Request(NamedTuple):
-    """A request of the S3 API, parsed for authorization (s3/actions).
-
-    action: the main action, as policies name it. It covers the subrequests on this container and object (None for the
-        container itself). Subrequests on other names are operations of their own.
-    further: the permissions for the request's other effects.
-    headers: the x-amz-… headers that authorization reads, by environ key.
-    signature: the value of the condition key s3:signatureversion, or '' if the request is not signed.
-    is_url: whether the signature is in the URL.
-    values: the condition values that the operation acts on.
-    """
-
-    action: str
-    further: tuple[Permission, ...]
-    container: str | None
-    obj: str | None
-    query: Mapping[str, str]
-    headers: Mapping[str, str]
-    signature: str
-    is_url: bool
-    values: Values
 
 
 class InfoService(Protocol):

@@ -17,10 +17,10 @@ from objstore.core.errors import BadRequest
 from objstore.core.headers import environ_key
 from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
-from objstore.core.operation import GrantedBy, Operation, Permission, Values, tag_values
+from objstore.core.operation import GrantedBy, Operation, Permission, S3Request, Values, tag_values
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http import environ as keys
-from objstore.http.environ import Environ, S3Request, client_path_of
+from objstore.http.environ import Environ, client_path_of
 from objstore.http.listing import selection_of
 from objstore.http.query import parameter
 from objstore.http.request import Request

@@ -19,9 +19,9 @@ from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.headers import OF_AN_ANSWER, environ_key, header_name, is_true, title
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, client_path, quoted, text_of, wsgi_of
-from objstore.core.operation import copy_source_value
+from objstore.core.operation import S3Request, copy_source_value
 from objstore.http import environ as keys
-from objstore.http.environ import Environ, S3Request, StartResponse, WSGIApp, client_path_of
+from objstore.http.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.operations import requested_version
 from objstore.http.query import only, parameter, without
 from objstore.http.request import Request

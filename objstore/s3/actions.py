@@ -13,9 +13,9 @@ from urllib.parse import parse_qsl, unquote, unquote_plus
 from objstore.core.condition_keys import COPY_SOURCE
 from objstore.core.grants import OWNER_FULL_CONTROL
 from objstore.core.headers import environ_key
-from objstore.core.operation import GrantedBy, Permission, Values, copy_source_value, tag_values
+from objstore.core.operation import GrantedBy, Permission, S3Request, Values, copy_source_value, tag_values
 from objstore.core.policy_conditions import JUDGED_HEADERS
-from objstore.http.environ import S3_REQUEST, Environ, S3Request
+from objstore.http.environ import S3_REQUEST, Environ
 from objstore.s3.authentication import Signed
 from objstore.s3.target import Target
 

@@ -14,8 +14,8 @@ from urllib.parse import parse_qsl, urlencode
 from objstore.core.condition_keys import COPY_SOURCE
 from objstore.core.headers import environ_key
 from objstore.core.object_tags import stored_tags
-from objstore.core.operation import tag_values
-from objstore.http.environ import S3_REQUEST, S3Request
+from objstore.core.operation import S3Request, tag_values
+from objstore.http.environ import S3_REQUEST
 from objstore.s3.access.settings import access_of
 from objstore.s3.actions import amend
 from objstore.s3.call import Call
