@@ -19,6 +19,8 @@ from objstore.db.sync_points import max_row
 QUEUE_ACCOUNT = ".misplaced_objects"
 QUEUE_POLICY = 0
 AT_ONCE = 1000
+SCAN_ROWS = 100_000
+"""ROWIDs that one read covers. A read that lasts longer than `drive_timeout` takes its drive out of service."""
 _HOUR_S = 3600
 _COLUMNS = "name, created_at, size, content_type, etag, deleted, storage_policy_index"
 
@@ -39,9 +41,14 @@ def misplaced(connection: sqlite3.Connection) -> Found | None:
     start, last = info.reconciler_sync_point, max_row(connection, "object")
     if start >= last:
         return None
+    # Rows that were replaced leave gaps among the ROWIDs, so the scan starts at the first row that exists.
+    (first,) = connection.execute("SELECT min(ROWID) FROM object WHERE ROWID > ?", (start,)).fetchone()
+    if first is not None:
+        last = min(last, first + SCAN_ROWS - 1)
     found = connection.execute(
-        f"SELECT ROWID, {_COLUMNS} FROM object WHERE ROWID > ? AND storage_policy_index != ? ORDER BY ROWID LIMIT ?",
-        (start, info.storage_policy_index, AT_ONCE),
+        f"SELECT ROWID, {_COLUMNS} FROM object WHERE ROWID > ? AND ROWID <= ? AND storage_policy_index != ? "
+        "ORDER BY ROWID LIMIT ?",
+        (start, last, info.storage_policy_index, AT_ONCE),
     ).fetchall()
     through = found[-1][0] if len(found) == AT_ONCE else last
     return Found(info.account, info.container, tuple(ObjectRow._make(row[1:]) for row in found), through)
