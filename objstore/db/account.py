@@ -116,13 +116,13 @@ class AccountBroker:
 
     def state(self, *, for_clients: bool = False) -> AccountState:
         """for_clients: with the usage that hidden_containers.py describes."""
-        return self.database.read(lambda connection: _read_state(connection, for_clients))
+        return self.database.read(lambda connection: self._read_state(connection, for_clients))
 
     def page(self, selection: Selection, *, for_clients: bool = False) -> tuple[AccountState, list[Row | str]]:
         """A HEAD and a page of (name, object count, bytes, put timestamp, policy) or subdirectories."""
 
         def read(connection: sqlite3.Connection) -> tuple[AccountState, list[Row | str]]:
-            state, page = _read_state(connection, for_clients), walk(connection, _LIST, "", (), selection)
+            state, page = self._read_state(connection, for_clients), walk(connection, _LIST, "", (), selection)
             # Where hidden containers are listed, their bytes are in their own rows.
             adds_bytes = for_clients and not selection.allow_reserved
             return state, hidden_containers.with_hidden_bytes(connection, page) if adds_bytes else page
@@ -179,6 +179,20 @@ class AccountBroker:
         """What a container says of itself. Returns when it is durable. Raises NotFound."""
         self.database.append([pending.container_record(row)])
 
+    def _read_state(self, connection: sqlite3.Connection, for_clients: bool) -> AccountState:
+        hidden: hidden_containers.PolicyCounts = {}
+        with one_moment(connection):
+            info, policies = read_info(connection), read_policies(connection)
+            if for_clients and not info.is_deleted:
+                usage = hidden_containers.hidden_usage(connection, info.id, self.database.derived)
+                self.database.derived, hidden = usage, usage.total
+        total = PolicyUsage(info.container_count or 0, info.object_count, info.bytes_used)
+        for index, counts in hidden.items():
+            total = total.without(*counts)
+            if index in policies:
+                policies[index] = policies[index].without(*counts)
+        return AccountState(info, policies, total)
+
 
 def initialize(
     connection: sqlite3.Connection,
@@ -204,18 +218,6 @@ def read_info(connection: sqlite3.Connection) -> AccountInfo:
     if row is None:
         raise MissingStat
     return AccountInfo._make(row)
-
-
-def _read_state(connection: sqlite3.Connection, for_clients: bool) -> AccountState:
-    with one_moment(connection):
-        info, policies = read_info(connection), read_policies(connection)
-        surplus = hidden_containers.surplus(connection) if for_clients and not info.is_deleted else {}
-    total = PolicyUsage(info.container_count or 0, info.object_count, info.bytes_used)
-    for index, counts in surplus.items():
-        total = total.without(*counts)
-        if index in policies:
-            policies[index] = policies[index].without(*counts)
-    return AccountState(info, policies, total)
 
 
 def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:

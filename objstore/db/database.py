@@ -24,7 +24,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
 from objstore.core.errors import Corrupt, DeviceUnavailable, InsufficientStorage, LockTimeout, NotFound
 from objstore.db import pending
@@ -126,11 +126,13 @@ class Databases:
 class Database:
     """A database that may or may not be there. Cheap to make; holds nothing open."""
 
-    __slots__ = ("shared", "location")
+    __slots__ = ("shared", "location", "derived")
 
     def __init__(self, shared: Databases, location: Location) -> None:
         self.shared = shared
         self.location = location
+        # An immutable value that the broker has computed from the rows, and checks before it uses it again.
+        self.derived: Any = None
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Database) and self.location.directory == other.location.directory
