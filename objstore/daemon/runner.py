@@ -28,7 +28,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Generic, TypeVar
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.daemon import recon
@@ -43,6 +43,7 @@ from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.runtime.drive_health import DRIVES, Drive
 from objstore.runtime.metrics import Statsd
+from objstore.runtime.stalls import unless_stalled
 
 DRAWN_AT_ONCE = 64
 DRAWN_FOR_S = 0.05
@@ -60,8 +61,6 @@ CPU_SAVED_S = 900.0
 """Processor time that was not used is kept for so long: a small node's pass is over at once, a large one's spread."""
 STOP_GRACE_S = 0.8
 """Jobs under way get so long to end when the daemon is told to stop; then they are cut off (pass_.py, rule 1)."""
-DRIVE_CHECK_S = 1.0
-"""How often the runner checks the drives while it waits for a job, or for the search for jobs."""
 
 J = TypeVar("J", bound=Job)
 T = TypeVar("T")
@@ -264,27 +263,7 @@ class Runner(Generic[J]):
         is left to end by itself: a write that has started must keep its locks and descriptors."""
         if self._drives_root is None:
             return function()
-        outcome = green.Future()
-
-        def call() -> None:
-            try:
-                outcome.set((function(), None))
-            except Exception as error:  # Raised below.
-                outcome.set((None, error))
-
-        task = green.spawn(call)
-        while not outcome.is_set:
-            try:
-                outcome.wait(DRIVE_CHECK_S)
-            except green.TimedOut:
-                check()
-            except BaseException:
-                task.kill()
-                raise
-        value, error = outcome.wait()
-        if error is not None:
-            raise error
-        return cast(T, value)
+        return unless_stalled(function, check)
 
     def _drives(self) -> list[Drive]:
         return [] if self._drives_root is None else DRIVES.under(self._drives_root)

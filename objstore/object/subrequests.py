@@ -7,6 +7,8 @@ say the MD5 of its body, which is checked before the file gets its name.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
+from typing import TypeVar
 
 from objstore.core.errors import BadRequest, ClientDisconnected
 from objstore.core.headers import environ_key
@@ -15,6 +17,9 @@ from objstore.http.request import Request
 from objstore.wire.object_change import REPLICATED_HEADERS, REPLICATION
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.ssync import NO_COMMIT, Subrequest
+
+A = TypeVar("A")
+T = TypeVar("T")
 
 DISCARD_BYTES = 1 << 18
 
@@ -26,10 +31,42 @@ _NOT_METADATA = frozenset(
 )
 
 
+class DetachableBody:
+    """The body of an SSYNC request, for a reader that may outlive the request.
+
+    After detach(), reads raise ClientDisconnected and no longer touch the connection.
+
+    is_reading: Whether a read is waiting for the connection.
+    """
+
+    def __init__(self, source: RequestBody) -> None:
+        self._source = source
+        self._is_detached = False
+        self.is_reading = False
+
+    def detach(self) -> None:
+        self._is_detached = True
+
+    def readline(self, limit: int = -1) -> bytes:
+        return self._read(self._source.readline, limit)
+
+    def readinto(self, buffer: memoryview) -> int:
+        return self._read(self._source.readinto, buffer)
+
+    def _read(self, read: Callable[[A], T], argument: A) -> T:
+        if self._is_detached:
+            raise ClientDisconnected("the SSYNC session has ended")
+        self.is_reading = True
+        try:
+            return read(argument)
+        finally:
+            self.is_reading = False
+
+
 class LimitedBody:
     """The next `length` bytes of another body, as a body of their own."""
 
-    def __init__(self, source: RequestBody, length: int) -> None:
+    def __init__(self, source: DetachableBody, length: int) -> None:
         self._source = source
         self.left = length
 

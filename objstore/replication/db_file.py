@@ -13,7 +13,7 @@ import os
 import sqlite3
 import uuid
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.db.connection import Busy
@@ -22,6 +22,7 @@ from objstore.db.outbound import snapshot
 from objstore.peers.db_replicas import DatabasePeers, Done, Missing, Place
 from objstore.peers.failure import NodeFailure
 from objstore.replication.db_rsync import Rsync
+from objstore.replication.rsync_process import watching_peer
 
 PIECE_BYTES = 4 * 1024 * 1024
 COPY_SUFFIX = ".tmp"
@@ -60,7 +61,8 @@ class Files:
         device = database.location.device_path
         if self.rsync is not None:
             try:
-                problem = run(device, self.rsync.push, self.rsync.command(copy, place.node, name, is_far=is_far))
+                push = partial(run, device, self.rsync.push, self.rsync.command(copy, place.node, name, is_far=is_far))
+                problem = watching_peer(push, partial(self._is_drive_unavailable, place))
             except ValueError as error:
                 problem = str(error)
             if not problem:
@@ -69,6 +71,11 @@ class Files:
                 "peer=%s hash=%s problem=%r: rsync failed, sending in band", place, place.hash, problem
             )
         return self._upload(lambda offset: run(device, _piece, copy, offset), name, place)
+
+    def _is_drive_unavailable(self, place: Place) -> bool:
+        """Sends a request for a database that does not exist, which takes no locks and gets 404 or 507."""
+        response = self.peers.merge_syncs(replace(place, hash="0" * 32), [])
+        return isinstance(response, NodeFailure) and response.is_unmounted
 
     def _upload(self, piece: Callable[[int], bytes], name: str, place: Place) -> Done | Missing | NodeFailure:
         offset = 0

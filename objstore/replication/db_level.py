@@ -10,6 +10,7 @@ import logging
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 
 from objstore.core.errors import BadRequest, DomainError, NotFound
 from objstore.core.names import BackendPath
@@ -29,6 +30,7 @@ from objstore.replication.db_plan import Fate
 from objstore.replication.db_sender import Sender
 from objstore.ring.model import Node
 from objstore.runtime import green
+from objstore.runtime.stalls import unless_stalled
 from objstore.wire import catch_up
 from objstore.wire.container_change import CLOSED, is_closed
 from objstore.wire.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
@@ -96,10 +98,13 @@ class DatabaseLevels:
         device_path = self.node.devices.path(request.backend_path(2, 2).device)
         target, partitions = catch_up.asked(request.header, request.body.read(catch_up.BYTES_MAX + 1))
         until_s = green.monotonic() + catch_up.ANSWER_S
+        check = partial(self.node.databases.threads.check, device_path)
         done = []
         for partition in partitions:
             node = self.node.ring.established_primary(partition, target)
-            if node is not None and self._has_all(node, device_path, partition, until_s):
+            if node is not None and unless_stalled(
+                partial(self._has_all, node, device_path, partition, until_s), check
+            ):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break

@@ -196,10 +196,14 @@ class DatabaseReplicator:
         left = [name for name in self.devices.all_names() if not is_named_here(ring, self.addresses, name)]
         return sorted({*named, *left})
 
-    def further_jobs(self) -> Iterator[DatabaseJob]:
+    def further_jobs(self) -> Iterator[DatabaseJob | CannotRead]:
         while self._changed:
             job, partition = self._changed.popleft()
-            yield from self._in_partition(job.device, job.path, partition, self._agreements[job.device])
+            try:
+                self.databases.threads.check(job.path)
+                yield from self._in_partition(job.device, job.path, partition, self._agreements[job.device])
+            except (OSError, DeviceUnavailable) as error:
+                yield CannotRead(f"{job.device}/{self.databases.kind.datadir}/{partition}", job.device, str(error))
 
     def _jobs_of(
         self, ring: Ring, device: str, path: str, scope: Scope

@@ -33,6 +33,8 @@ from objstore.http.status import HTTPStatus
 from objstore.replication import agreements, db_upload
 from objstore.runtime.clock import Clock
 from objstore.runtime.devices import Devices, Reserve
+from objstore.runtime.disk_errors import disk_errors
+from objstore.runtime.stalls import unless_stalled
 from objstore.runtime.turns import each_of, json_of
 from objstore.wire import replicate_database as wire
 from objstore.wire import shard_range, stamps
@@ -68,14 +70,19 @@ def replicate(
         raise BadRequest(f"Unknown operation {name!r}")
     if not _HASH.match(hash_hex) or not (partition.isascii() and partition.isdigit()):
         return _missing()
+    database = databases.at(device_path, partition, hash_hex)
+    # The sender gets 507 as soon as the drive is out of service. A write that has started completes in the background.
+    check = partial(databases.threads.check, device_path)
     if name in _INSTALLERS:
-        _check_arrived(databases.at(device_path, partition, hash_hex), arguments, secrets)
+        with disk_errors(device):
+            unless_stalled(partial(_check_arrived, database, arguments, secrets), check)
     stamp = None
     if stamps.is_wanted(request.header):
         # From before: of a change that comes while we look, the next question shall show that it came.
         (stamp,) = _stamps(databases, devices, clock, device, (int(partition),))
     try:
-        response = operation(databases.at(device_path, partition, hash_hex), arguments, clock.now())
+        with disk_errors(device):
+            response = unless_stalled(partial(operation, database, arguments, clock.now()), check)
     except NotFound:
         return _missing()
     if stamp is not None:

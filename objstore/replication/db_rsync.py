@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import subprocess
 import tempfile
+import threading
 from dataclasses import dataclass
 
 from objstore.replication.rsync_module import PROGRAM, cluster_options, module_of
+from objstore.replication.rsync_process import CANCELLED, exit_code
 from objstore.ring.model import Node
 
 _ERROR_BYTES_MAX = 500
@@ -36,7 +38,7 @@ class Rsync:
             options.append("--compress")
         return [PROGRAM, *options, "--", source, f"{module_of(self.module, node)}/{node.name}/tmp/{name}"]
 
-    def push(self, command: list[str]) -> str:
+    def push(self, command: list[str], cancelled: threading.Event | None = None) -> str:
         """Run it and wait (blocks: for a native thread); "" when the file arrived, else what rsync said."""
         with tempfile.TemporaryFile() as errors:
             try:
@@ -44,12 +46,9 @@ class Rsync:
                 child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=errors)
             except OSError as error:
                 return str(error)
-            try:
-                code = child.wait(_wait_s(self.timeout_s, self.connect_timeout_s))
-            except subprocess.TimeoutExpired:
-                child.kill()
-                child.wait()
-                return "not done in time"
+            code = exit_code(child, _wait_s(self.timeout_s, self.connect_timeout_s), cancelled)
+            if code is None:
+                return CANCELLED if cancelled is not None and cancelled.is_set() else "not done in time"
             if code == 0:
                 return ""
             errors.seek(0)

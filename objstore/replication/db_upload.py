@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
+from functools import partial
 
 from objstore.core.errors import BadRequest, BodyTooLarge, InsufficientStorage
 from objstore.db.database import Databases
@@ -16,7 +17,9 @@ from objstore.http.request import Request
 from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.runtime.devices import Devices, Reserve
+from objstore.runtime.disk_errors import disk_errors
 from objstore.runtime.fs import Fs
+from objstore.runtime.stalls import unless_stalled
 from objstore.wire.replicate_database import Piece
 
 PIECE_BYTES_MAX = 64 * 1024 * 1024
@@ -27,8 +30,11 @@ def receive(databases: Databases, device_path: str, reserve: Reserve, piece: Pie
     data = request.body.read(PIECE_BYTES_MAX + 1)
     if len(data) > PIECE_BYTES_MAX:
         raise BodyTooLarge(PIECE_BYTES_MAX)
-    Devices.check_reserve(device_path, len(data), reserve)
-    databases.threads.run(device_path, _write, databases.fs, f"{device_path}/tmp", *piece, data)
+    threads = databases.threads
+    write = partial(threads.run, device_path, _write, databases.fs, f"{device_path}/tmp", *piece, data)
+    with disk_errors(os.path.basename(device_path)):
+        threads.read_short(device_path, Devices.check_reserve, device_path, len(data), reserve)
+        unless_stalled(write, partial(threads.check, device_path))
     return plain(HTTPStatus.ACCEPTED)
 
 

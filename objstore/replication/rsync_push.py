@@ -10,11 +10,13 @@ from __future__ import annotations
 
 import subprocess
 import tempfile
+import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from objstore.core.policy import policy_directory
 from objstore.replication.rsync_module import PROGRAM, REFUSAL, cluster_options, module_of
+from objstore.replication.rsync_process import CANCELLED, exit_code
 from objstore.ring.model import Node
 from objstore.runtime.devices import is_safe_name
 from objstore.storage.hashes import is_suffix
@@ -71,7 +73,7 @@ class RsyncPush:
         target = f"{module_of(self.module, node)}/{node.name}/{directory}/{partition}"
         return [PROGRAM, *options, "--", *sorted(suffixes), target]
 
-    def run(self, command: list[str], partition_path: str) -> Pushed:
+    def run(self, command: list[str], partition_path: str, cancelled: threading.Event | None = None) -> Pushed:
         """Run a command and wait; blocks: for a native thread. Raises nothing that rsync or the peer does."""
         with tempfile.TemporaryFile() as output:
             try:
@@ -81,11 +83,10 @@ class RsyncPush:
                 )
             except OSError as error:
                 return Pushed(failure=f"{PROGRAM} cannot be run: {error}", has_no_daemon=True)
-            try:
-                code = child.wait(self.timeout_s)
-            except subprocess.TimeoutExpired:
-                child.kill()
-                child.wait()
+            code = exit_code(child, self.timeout_s, cancelled)
+            if code is None and cancelled is not None and cancelled.is_set():
+                return Pushed(failure=CANCELLED)
+            if code is None:
                 return Pushed(failure=f"rsync was not done within {self.timeout_s:g} s (rsync_timeout)")
             output.seek(0)
             lines = output.read(_OUTPUT_BYTES_MAX).decode("utf-8", "replace").splitlines()

@@ -59,8 +59,8 @@ def install(world: World) -> None:
         # Nothing goes in-band for being small.
         node.travels_in_band = Small(0, 0)
     replicate_boot.is_installed = db_factory.is_installed = lambda: True
-    RsyncPush.run = lambda self, command, path: transfers.objects(command, path)  # type: ignore[method-assign]
-    Rsync.push = lambda self, command: transfers.database(command)  # type: ignore[method-assign]
+    RsyncPush.run = lambda self, command, path, _: transfers.objects(command, path)  # type: ignore[method-assign]
+    Rsync.push = lambda self, command, _: transfers.database(command)  # type: ignore[method-assign]
 
 
 class _Transfers:

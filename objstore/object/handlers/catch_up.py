@@ -16,6 +16,7 @@ from objstore.replication.in_band import InBandSender, Subject
 from objstore.replication.plan import SMALL_BYTES, SMALL_OBJECTS, differing
 from objstore.ring.model import Node
 from objstore.runtime import green
+from objstore.runtime.stalls import unless_stalled
 from objstore.storage.partitions import PartitionPlaces
 from objstore.storage.replica import body_bytes, inventory
 from objstore.wire import catch_up
@@ -42,10 +43,12 @@ class CatchUpHandler:
         policy_index = self._context.policy_index(request)
         target, partitions = catch_up.asked(request.header, request.body.read(catch_up.BYTES_MAX + 1))
         until_s = green.monotonic() + catch_up.ANSWER_S
+        check = partial(self._context.threads.check, device)
         done = []
         for partition in partitions:
             node = self._context.placement.established_primary(policy_index, partition, target)
-            if node is not None and self._has_all(node, device, Subject(policy_index, str(partition))):
+            subject = Subject(policy_index, str(partition))
+            if node is not None and unless_stalled(partial(self._has_all, node, device, subject), check):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from objstore.http.dispatch import Handler
@@ -12,6 +12,7 @@ from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
 from objstore.object.survey import summarise
 from objstore.replication import agreements
+from objstore.runtime.stalls import unless_stalled
 from objstore.storage.partitions import PartitionPlaces, is_partition
 from objstore.wire import catch_up, replicate_objects, stamps, summaries
 
@@ -46,12 +47,17 @@ class ReplicateHandler:
             if not value and is_partition(path.partition):
                 # Who asks will bring what is missing, and rsync makes no directories above the partition.
                 directory = self._places.path(path.device, policy_index, path.partition)
-                threads.run(path.device, self._places.fs.make_directories, directory)
+                self._write(path.device, partial(self._places.fs.make_directories, directory))
         else:
             suffixes = replicate_objects.suffixes_in(path.account)
-            threads.run(path.device, engine.invalidate, path.device, policy_index, path.partition, suffixes)
+            self._write(path.device, partial(engine.invalidate, path.device, policy_index, path.partition, suffixes))
             value = None
         return Response(HTTPStatus.OK, headers, replicate_objects.encode(value))
+
+    def _write(self, device: str, write: Callable[[], object]) -> None:
+        """Raises DeviceUnavailable as soon as the drive is out of service, even if the write has started."""
+        threads = self._context.threads
+        unless_stalled(partial(threads.run, device, write), partial(threads.check, device))
 
     def _summaries(self, request: Request, device: str, policy_index: int) -> Response:
         context = self._context

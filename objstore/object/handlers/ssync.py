@@ -5,9 +5,10 @@ Objects go through the handlers of the ordinary verbs, so that they are checked,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 
 from objstore.core.errors import (
     BadRequest,
@@ -23,7 +24,8 @@ from objstore.http.request import Request
 from objstore.http.response import HTML, Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.object.context import ObjectContext
-from objstore.object.subrequests import LimitedBody, request_of
+from objstore.object.subrequests import DetachableBody, LimitedBody, request_of
+from objstore.runtime.stalls import unless_stalled
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.partitions import PartitionPlaces, is_partition
 from objstore.storage.reader import DamagedObject
@@ -85,28 +87,53 @@ class SsyncHandler:
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many conversations at once")
         session = _Session(path.device, path.partition, policy_index, purpose)
         headers = {"content-type": HTML, TAKES_NO_COMMIT: "True"}
-        return Response(HTTPStatus.OK, headers, self._answer(session, request.body))
+        return Response(HTTPStatus.OK, headers, self._stream(session, request.body))
 
-    def _answer(self, session: _Session, body: RequestBody) -> Iterator[bytes]:
+    def _stream(self, session: _Session, body: RequestBody) -> Iterator[bytes]:
+        """Yields the response, and ends it with an error as soon as the drive is out of service.
+
+        A write that has started then completes in the background. It no longer holds up the sender, or occupies one of
+        the sessions that all drives of this server share.
+        """
+        source = DetachableBody(body)
+        pieces = self._answer(session, source)
+
+        def check() -> None:
+            if not source.is_reading:
+                self.context.threads.check(session.device)
+
         self._sessions += not session.purpose.is_urgent
         try:
-            yield b"\r\n"
-            with ExitStack() as stack:
+            while piece := unless_stalled(partial(next, pieces, b""), check, cleanup=pieces.close):
                 try:
-                    if not session.purpose.is_urgent:
-                        self._lock(session, stack)
-                    wanted = self._missing(session, body)
-                    yield ssync.encode(ssync.MISSING_START, *(wanted or [""]), ssync.MISSING_END)
-                    self._updates(session, body)
-                except (ClientDisconnected, ClientTooSlow):
+                    yield piece
+                except BaseException:
+                    pieces.close()
                     raise
-                except (_Failed, BadLine, DomainError, OSError) as error:
-                    yield ssync.encode_error(getattr(error, "status", 0), str(error))
-                    # What follows in the request is not looked at: the connection must not be used again.
-                    raise BadRequest(f"SSYNC {session.device}/{session.partition}: {error}") from None
-            yield ssync.encode(ssync.UPDATES_START, ssync.UPDATES_END)
+        except DeviceUnavailable as error:
+            source.detach()
+            yield ssync.encode_error(HTTPStatus.INSUFFICIENT_STORAGE, str(error))
+            raise BadRequest(f"SSYNC {session.device}/{session.partition}: {error}") from None
         finally:
+            source.detach()
             self._sessions -= not session.purpose.is_urgent
+
+    def _answer(self, session: _Session, body: DetachableBody) -> Generator[bytes, None, None]:
+        yield b"\r\n"
+        with ExitStack() as stack:
+            try:
+                if not session.purpose.is_urgent:
+                    self._lock(session, stack)
+                wanted = self._missing(session, body)
+                yield ssync.encode(ssync.MISSING_START, *(wanted or [""]), ssync.MISSING_END)
+                self._updates(session, body)
+            except (ClientDisconnected, ClientTooSlow):
+                raise
+            except (_Failed, BadLine, DomainError, OSError) as error:
+                yield ssync.encode_error(getattr(error, "status", 0), str(error))
+                # What follows in the request is not looked at: the connection must not be used again.
+                raise BadRequest(f"SSYNC {session.device}/{session.partition}: {error}") from None
+        yield ssync.encode(ssync.UPDATES_START, ssync.UPDATES_END)
 
     def _lock(self, session: _Session, stack: ExitStack) -> None:
         settings, device = self.context.settings, session.device
@@ -117,7 +144,7 @@ class SsyncHandler:
             lock = self.places.replicating(device, session.policy_index, session.partition, timeout_s)
             stack.enter_context(self.context.threads.holding(device, lock))
 
-    def _missing(self, session: _Session, body: RequestBody) -> list[str]:
+    def _missing(self, session: _Session, body: DetachableBody) -> list[str]:
         """What is wanted of all that is offered."""
         _expect(body, ssync.MISSING_START)
         wanted: list[str] = []
@@ -169,7 +196,7 @@ class SsyncHandler:
             sync_parents(fs, path, sound)
         return damaged
 
-    def _updates(self, session: _Session, body: RequestBody) -> None:
+    def _updates(self, session: _Session, body: DetachableBody) -> None:
         _expect(body, ssync.UPDATES_START)
         outcome = _Outcome()
         while (line := read_line(body)) != ssync.UPDATES_END:
@@ -240,7 +267,7 @@ def wanted_of(offer: Offer, live: LiveSet) -> Wanted | None:
     return Wanted(offer.hash_hex, lacks_data, lacks_meta) if lacks_data or lacks_meta else None
 
 
-def _expect(body: RequestBody, expected: str) -> None:
+def _expect(body: DetachableBody, expected: str) -> None:
     line = read_line(body)
     if line != expected:
         raise BadLine(f"expected {expected}, got {line[:80]!r}")

@@ -28,6 +28,7 @@ from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import direct_client
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime.device_threads import DeviceThreads
 from objstore.storage.layout import DeviceLayout, ObjectAddress
 from objstore.wire.container_info import known_policy, lists_objects_of, may_be_sharded
 from objstore.wire.request import of_policy
@@ -64,6 +65,7 @@ class DarkData:
         self._calls = calls or direct_client("object-auditor")
         self._ring = ring or _container_ring(context)
         self._counts: Counter[str] = Counter()
+        self._threads = DeviceThreads(1, context.devices_root)
 
     def start(self, mode: str) -> None:
         self._counts.clear()
@@ -76,7 +78,9 @@ class DarkData:
         account, container, obj = seen.address.name.split("/", 3)[1:]
         replies = self._ask(account, container, obj, seen.address.policy_index)
         is_dark, why = verdict(replies, obj, seen.address.policy_index)
-        if is_dark and _is_row_waiting(self._context.devices_root, seen.address):
+        if is_dark and self._threads.read(
+            seen.address.device, _is_row_waiting, self._context.devices_root, seen.address
+        ):
             is_dark, why = False, "its row is waiting to be sent"
         if not is_dark:
             self._counts["listed" if not why else "undecided"] += 1

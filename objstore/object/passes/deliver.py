@@ -12,6 +12,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from objstore.core.hashing import HashSecrets
 from objstore.object.device_source import DeviceSource, Throttle
@@ -19,6 +20,7 @@ from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.replicate import ReplicateCalls
 from objstore.replication.in_band import InBandSender, Outcome, Subject
 from objstore.replication.plan import SMALL_BYTES, SMALL_OBJECTS, batches
+from objstore.replication.rsync_process import watching_peer
 from objstore.replication.rsync_push import RsyncPush
 from objstore.ring.model import Node
 from objstore.runtime import green
@@ -129,7 +131,13 @@ class Deliverer:
             command = self.rsync.command(node, subject.policy_index, subject.partition, suffixes, is_far=is_far)
         except ValueError as error:
             return NodeFailure(f"{name_of(node)}: {error}")
-        pushed = self.threads.run(device, self.rsync.run, command, path)
+
+        def is_drive_unavailable() -> bool:
+            # This request is a small write, so it also makes the server notice a drive on which only writes hang.
+            failure = self.calls.rehash(node, subject.policy_index, subject.partition, suffixes[:1])
+            return failure is not None and failure.is_unmounted
+
+        pushed = watching_peer(partial(self.threads.run, device, self.rsync.run, command, path), is_drive_unavailable)
         counts["rsync"] += 1
         counts["files"] += pushed.file_count
         if pushed.has_no_daemon:

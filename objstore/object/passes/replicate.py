@@ -180,6 +180,8 @@ class ObjectReplicator:
                             yield job
                 except DeviceUnavailable:
                     continue
+                except OSError as error:
+                    yield OutOfService(_place(device, policy.index), device, str(error))
         yield from later
         yield from self._out_of_service(scope, rings.values(), among=devices)
 

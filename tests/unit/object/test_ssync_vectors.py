@@ -245,7 +245,7 @@ class CopyingPush(RsyncPush):
 
     devices: Path = Path()
 
-    def run(self, command, partition_path):
+    def run(self, command, partition_path, cancelled):
         *suffixes, target = command[command.index("--") + 1 :]
         place = self.devices / target.split("::object/")[1]
         for suffix in suffixes:

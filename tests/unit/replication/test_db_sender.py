@@ -33,7 +33,7 @@ EMPTY = {
 
 
 class FailingRsync(Rsync):
-    def push(self, command):
+    def push(self, command, cancelled):
         return "exit code 10: connection refused"
 
 

@@ -41,7 +41,7 @@ INFO = ("account", "container", "status_changed_at", "storage_policy_index")
 class Delivered(Rsync):
     """An rsync that always succeeds, and brings nothing."""
 
-    def push(self, command):
+    def push(self, command, cancelled):
         return ""
 
 

@@ -278,7 +278,7 @@ class CountingPush(RsyncPush):
     asked: ClassVar[list[str]] = []
     answer: ClassVar[Pushed] = Pushed(failure="nobody there", has_no_daemon=True)
 
-    def run(self, command, partition_path):
+    def run(self, command, partition_path, cancelled):
         self.asked.append(partition_path)
         return self.answer
 

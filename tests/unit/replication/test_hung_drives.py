@@ -1,0 +1,169 @@
+"""Replication does not wait for a write on a drive that has gone out of service."""
+
+import errno
+import os
+import threading
+
+import pytest
+
+from objstore.daemon.pass_ import EVERYTHING, FAILURES
+from objstore.db import on_disk
+from objstore.db.database import Database
+from objstore.object.passes.deliver import Small
+from objstore.replication import db_upload, rsync_process
+from objstore.replication.db_rsync import Rsync
+from objstore.replication.rsync_push import RsyncPush
+from objstore.runtime import drive_health, green, stalls
+from objstore.runtime.devices import Devices
+from objstore.runtime.drive_health import DRIVES
+from objstore.runtime.fs import Fs
+from objstore.storage.disk import DiskEngine
+from objstore.storage.partitions import PartitionPlaces
+from objstore.wire.replicate_database import Piece
+from tests.support.backends import container_server
+from tests.support.object_server import ObjectNode
+from tests.support.replication import Copies, make_replicator, run_pass
+from tests.support.storage_nodes import StorageNodes
+from tests.support.wsgi import call
+from tests.unit.object import test_ssync as ssync
+from tests.unit.replication import test_db_at_rest as at_rest
+from tests.unit.replication import test_db_rpc as db_rpc
+from tests.unit.replication import test_db_sender as db_sender
+
+containers, nodes = at_rest.containers, at_rest.nodes
+HANGING_RSYNC = ["sleep", "600"]
+
+
+class Hang:
+    """Makes a function hang on one drive, which goes out of service meanwhile. heal() ends both."""
+
+    def __init__(self, monkeypatch):
+        self._monkeypatch = monkeypatch
+        self._healed = threading.Event()
+        self._drives = []
+
+    def at(self, owner, name, drive_path):
+        original, drive = getattr(owner, name), DRIVES.find(str(drive_path))
+        self._drives.append(drive)
+
+        def hanging(*args, **kwargs):
+            if not self._healed.is_set():
+                drive.problem = "no response"
+                self._healed.wait(60)
+            return original(*args, **kwargs)
+
+        self._monkeypatch.setattr(owner, name, hanging)
+        self._monkeypatch.setattr(drive_health, "probe", lambda path: self._healed.wait(60))
+
+    def heal(self):
+        self._healed.set()
+        for drive in self._drives:
+            drive.problem = ""
+
+
+@pytest.fixture
+def hang(monkeypatch):
+    monkeypatch.setattr(stalls, "CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr(rsync_process, "PEER_CHECK_S", 0.01)
+    hang = Hang(monkeypatch)
+    yield hang
+    hang.heal()
+
+
+def until(condition):
+    with green.deadline(60):
+        while not condition():
+            green.sleep(0.01)
+
+
+def test_ssync_reports_507_frees_its_session_and_completes_the_write_later(tmp_path, hang):
+    node = ObjectNode(tmp_path, replication_concurrency="1")
+    hang.at(DiskEngine, "store", tmp_path / "sdb1")
+    assert b":ERROR: 507 " in ssync.say(node, ssync.put()).body
+    assert ssync.say(node, device="sdb2").body.decode().endswith(ssync.DONE)
+    hang.heal()
+    until(lambda: ssync.names(node) == [f"{ssync.AT}.data"])
+    assert ssync.say(node).body.decode().endswith(ssync.DONE), "the locks were released"
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "path"), [(Fs, "make_directories", "/sdb1/7"), (DiskEngine, "invalidate", "/sdb1/7/abc")]
+)
+def test_replicate_of_objects_reports_507(tmp_path, hang, owner, name, path):
+    node = ObjectNode(tmp_path)
+    hang.at(owner, name, tmp_path / "sdb1")
+    assert node.call("REPLICATE", path).status == 507
+
+
+def test_replicate_of_a_database_reports_507_and_completes_the_write_later(tmp_path, hang):
+    app = container_server(tmp_path)
+    assert call(app, "PUT", db_rpc.PATH, {"x-timestamp": db_rpc.T(10)}).status == 201
+    hang.at(Database, "_transact", tmp_path / "sdb1")
+    assert db_rpc.rpc(app, "merge_items", [db_rpc.item("late")], "sender").status == 507
+    hang.heal()
+    until(lambda: db_rpc.listing(app) == ["late"])
+
+
+def test_an_upload_of_a_database_reports_507(tmp_path, hang):
+    app = container_server(tmp_path)
+    hang.at(db_upload, "_write", tmp_path / "sdb1")
+    assert call(app, "REPLICATE", db_rpc.RPC, dict(Piece("copy", 0).headers()), body=b"x").status == 507
+
+
+def test_an_upload_of_a_database_checks_free_space_in_a_thread_of_the_drive(tmp_path, monkeypatch):
+    app, in_pool = container_server(tmp_path), []
+    monkeypatch.setattr(Devices, "check_reserve", lambda *_: in_pool.append(green.is_in_pool()))
+    assert call(app, "REPLICATE", db_rpc.RPC, dict(Piece("copy", 0).headers()), body=b"x").status == 202
+    assert in_pool == [True]
+
+
+class HangingPush(RsyncPush):
+    def command(self, *args, **kwargs):
+        return HANGING_RSYNC
+
+
+class HangingRsync(Rsync):
+    def command(self, *args, **kwargs):
+        return HANGING_RSYNC
+
+
+def test_rsync_of_objects_is_stopped_when_the_receiving_drive_goes_out_of_service(tmp_path, hang, caplog):
+    name = "/AUTH_r/c/o"
+    with StorageNodes(tmp_path) as nodes:
+        copies = Copies(nodes)
+        *others, receiver = copies.primaries(name)
+        for node in others:
+            copies.put(node, name)
+        hang.at(DiskEngine, "invalidate", nodes.device_root(receiver) / f"sd{receiver}")
+        replicator = make_replicator(nodes, others[0], rsync=HangingPush("{ip}::object"))
+        replicator.deliverer.small = Small(bytes=0)
+        assert run_pass(replicator)[FAILURES] == 1
+        hang.heal()
+    assert rsync_process.CANCELLED in caplog.text
+
+
+def test_rsync_of_a_database_is_stopped_when_the_receiving_drive_goes_out_of_service(tmp_path, hang):
+    responses = [(404, b""), (507, b""), (507, b"")]
+    report, requests, _ = db_sender.sent(db_sender.make_container(tmp_path), *responses, rsync=HangingRsync("h::m"))
+    assert requests == ["sync", "merge_syncs", "REPLICATE"]
+    assert report.fate is db_sender.Fate.UNMOUNTED
+
+
+def unreadable(*_):
+    raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+
+def test_an_unreadable_drive_does_not_end_the_search_for_partitions_of_objects(tmp_path, monkeypatch):
+    with StorageNodes(tmp_path) as nodes:
+        monkeypatch.setattr(PartitionPlaces, "on_device", unreadable)
+        assert run_pass(make_replicator(nodes, 0))[FAILURES]
+
+
+def test_an_unreadable_partition_does_not_end_the_search_for_further_databases(containers, nodes, monkeypatch):
+    containers.broker(1, "c0").add_many(at_rest.rows("new"))
+    replicator = nodes.replicators[at_rest.place(containers, 0)]
+    for job in list(replicator.jobs(EVERYTHING)):
+        replicator.run(job)
+    monkeypatch.setattr(on_disk, "locations", unreadable)
+    results = [replicator.run(job) for job in replicator.further_jobs()]
+    assert results and all(result == {FAILURES: 1} for result in results)
