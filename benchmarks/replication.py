@@ -100,7 +100,7 @@ class Bench:
         log = (self.cluster.directory.log / f"bench-{node}.log").open("ab")
         with log:
             return subprocess.Popen(
-                [sys.executable, "-m", "objstore.cli.object_replicator", str(conf), "--once"],
+                [sys.executable, "-m", "objstore.cli.services", "object-replicator", str(conf), "--once"],
                 stdout=subprocess.PIPE,
                 stderr=log,
             )

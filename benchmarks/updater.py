@@ -61,7 +61,7 @@ def _drain(cluster: Cluster, row_count: int, container_count: int, stdout: TextI
     servers = [process.pid for process in cluster.processes() if process.role == "container"]
     before, started = sum(map(cpu_s, servers)), time.monotonic()
     conf = cluster.directory.server_conf("n1", "object")
-    command = [sys.executable, "-m", "objstore.cli.object_updater", str(conf), "--once"]
+    command = [sys.executable, "-m", "objstore.cli.services", "object-updater", str(conf), "--once"]
     updater = subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     cpu = 0.0
     while updater.poll() is None:

@@ -3,4 +3,8 @@
 Read doc/architecture.md first. The layers it draws are kept by tests/unit/test_architecture.py.
 """
 
+from objstore.compatibility import importer
+
 __version__ = "0.1.0"
+
+importer.install()

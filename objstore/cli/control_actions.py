@@ -22,7 +22,7 @@ from pathlib import Path
 
 from objstore.cli.terminal import FAILED, CommandError, Terminal
 from objstore.config.server import ROLE_PORTS
-from objstore.runtime.pid_files import PidFile, module_of
+from objstore.runtime.pid_files import PidFile, command_of
 
 READY_WITHIN_S = 60.0
 _POLL_S = 0.05
@@ -158,7 +158,7 @@ def _spawn(file: PidFile, how: How, manager: _Manager | None, terminal: Terminal
         errors.parent.mkdir(parents=True, exist_ok=True)
         with open(os.devnull, "rb") as nothing, open(errors, "wb") as sink:
             process = subprocess.Popen(
-                [sys.executable, "-P", "-m", module_of(file.server), str(file.conf), *(["--once"] * how.is_once)],
+                [sys.executable, "-P", *command_of(file.server), str(file.conf), *(["--once"] * how.is_once)],
                 env=environ,
                 stdin=nothing,
                 stdout=None if how.is_attached else sink,

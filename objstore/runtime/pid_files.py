@@ -51,11 +51,18 @@ class PidFile:
         if process.role:
             return process.title.removesuffix(ONCE) == f"{TITLE} {self.server} - {self.conf}"
         # It has not set its title yet: as it was started.
-        return module_of(self.server) in process.arguments and str(self.conf) in process.arguments
+        arguments = set(process.arguments)
+        is_command = arguments.issuperset(command_of(self.server)) or module_of(self.server) in arguments
+        return is_command and str(self.conf) in arguments
+
+
+def command_of(server: str) -> tuple[str, ...]:
+    """Returns the arguments that make Python run a server or daemon."""
+    return "-m", "objstore.cli.services", server
 
 
 def module_of(server: str) -> str:
-    """The module that is the command of a server or daemon."""
+    """Returns the module by which earlier releases start a server or daemon."""
     return f"objstore.cli.{server.replace('-', '_')}"
 
 

@@ -34,7 +34,7 @@ def daemon_rows(cluster):
 
 def updater(cluster, *arguments, **options):
     conf = cluster.directory.server_conf("n1", "object")
-    command = [sys.executable, "-m", "objstore.cli.object_updater", str(conf), *arguments]
+    command = [sys.executable, "-m", "objstore.cli.services", "object-updater", str(conf), *arguments]
     return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, **options)
 
 
@@ -112,7 +112,9 @@ def test_once_fails_when_something_could_not_be_done(cluster):
 
 def test_a_daemon_command_without_its_file_says_so(tmp_path):
     done = subprocess.run(
-        [sys.executable, "-m", "objstore.cli.object_updater", str(tmp_path / "no.conf")], capture_output=True, text=True
+        [sys.executable, "-m", "objstore.cli.services", "object-updater", str(tmp_path / "no.conf")],
+        capture_output=True,
+        text=True,
     )
     assert done.returncode == 78
     assert "no.conf" in done.stderr
@@ -127,7 +129,7 @@ class Unit:
         self.manager.settimeout(PATIENCE_S)
         conf = cluster.directory.server_conf("n1", "object")
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "objstore.cli.object_updater", str(conf)],
+            [sys.executable, "-m", "objstore.cli.services", "object-updater", str(conf)],
             env={**os.environ, "NOTIFY_SOCKET": str(directory / "notify"), **environ},
             stderr=subprocess.DEVNULL,
         )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import os
 import random
 import signal
@@ -32,10 +31,10 @@ def scene(tmp_path):
 
 def start(scene, node, daemon):
     conf = scene.site.cluster.directory.server_conf(node, daemon.partition("-")[0])
-    module = f"objstore.cli.{daemon.replace('-', '_')}"
-    importlib.import_module(module)
     return subprocess.Popen(
-        [sys.executable, "-m", module, str(conf), "--once"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        [sys.executable, "-m", "objstore.cli.services", daemon, str(conf), "--once"],
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
     )
 
 

@@ -27,7 +27,7 @@ class Unit:
         self.manager.bind(str(directory / "notify"))
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
-                [sys.executable, "-m", f"objstore.cli.{role}_server", str(conf)],
+                [sys.executable, "-m", "objstore.cli.services", f"{role}-server", str(conf)],
                 env={**os.environ, "NOTIFY_SOCKET": str(directory / "notify")},
                 stdout=log,
                 stderr=log,

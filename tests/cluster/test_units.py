@@ -60,7 +60,9 @@ class Unit:
         self._manager.bind(str(notify))
         script, argument = self._settings["ExecStart"].split()
         # What the script in bin/ runs once there is an environment, which the tests have.
-        module = re.search(r"OBJSTORE_MODULE=(\S+)", (ROOT / "bin" / Path(script).name).read_text())
+        module = re.search(
+            r'OBJSTORE_MODULE=(\S+) .*/objstore" (.*)"\$@"', (ROOT / "bin" / Path(script).name).read_text()
+        )
         assert module
         watchdog_us = int(self._settings["WatchdogSec"]) * 1_000_000
         (folder / "tmp").mkdir(exist_ok=True)
@@ -72,7 +74,7 @@ class Unit:
         limits = [*within, sys.executable, "-m", "tests.support.unit_limits", str(file)]
         with open(self._log, "wb") as log:
             self._process = subprocess.Popen(
-                [*limits, sys.executable, "-P", "-m", module[1], argument],
+                [*limits, sys.executable, "-P", "-m", module[1], *module[2].split(), argument],
                 env={**os.environ, **environ},
                 cwd=ROOT,
                 stdin=subprocess.DEVNULL,

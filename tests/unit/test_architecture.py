@@ -19,7 +19,7 @@ LAYERS = (
     ("account", "container", "object", "cluster", "proxy"),
     ("middleware", "s3"),
     ("admin",),
-    ("cli", "console"),
+    ("cli", "console", "compatibility"),
 )
 LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in packages}
 

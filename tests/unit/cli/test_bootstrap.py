@@ -85,7 +85,9 @@ def test_an_installed_checkout_runs_at_once_from_anywhere(checkout, tmp_path):
     link.symlink_to(checkout.root / "bin/objstore")
     result = subprocess.run([link, "up", "a b"], cwd="/", capture_output=True, text=True)
     assert result.stdout == f"{checkout.root}/bin/objstore -P -m objstore.cli.main up a b\n"
-    assert checkout.run("c", name="objstore-object-server").stdout.endswith("-m objstore.cli.object_server c\n")
+    assert checkout.run("c", name="objstore-object-server").stdout.endswith(
+        "-m objstore.cli.services object-server c\n"
+    )
     assert checkout.installations() == []
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from objstore.cli.main import COMMANDS
-from objstore.cli.object_server import main as object_server
+from objstore.cli.services import object_server
 from objstore.runtime.listen import listen
 from tests.support.cluster import objstore
 
@@ -47,7 +47,7 @@ def test_wrong_usage_is_exit_code_2(capsys):
     ],
     ids=["too old", "none"],
 )
-@pytest.mark.parametrize("command", ["main", "object_server"])
+@pytest.mark.parametrize("command", ["main", "services"])
 def test_a_sqlite_that_cannot_be_used_is_one_line(command, module, cause, tmp_path):
     (tmp_path / "sqlite3.py").write_text(module)
     environ = {**os.environ, "PYTHONPATH": f"{tmp_path}{os.pathsep}{ROOT}"}

@@ -1,6 +1,5 @@
 """objstore-init: what words mean, which configurations there are, what it refuses. Real processes: tests/cluster."""
 
-import importlib.util
 import io
 import os
 from pathlib import Path
@@ -10,7 +9,7 @@ import pytest
 from objstore.cli.control_targets import UnknownServer, Wanted, configurations, daemon_names, main_servers, wanted
 from objstore.cli.process_control import main
 from objstore.cli.reload import main as reload_main
-from objstore.runtime.pid_files import module_of
+from objstore.cli.services import SERVICES
 
 
 @pytest.mark.parametrize(
@@ -130,5 +129,5 @@ def test_only_servers_are_reloaded(pid):
 
 
 @pytest.mark.parametrize("name", [*main_servers(), *daemon_names()])
-def test_everything_it_starts_is_a_module(name):
-    assert importlib.util.find_spec(module_of(name)) is not None
+def test_everything_it_starts_is_a_command(name):
+    assert SERVICES[name].is_daemon == (name in daemon_names())

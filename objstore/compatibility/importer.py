@@ -1,0 +1,135 @@
+"""An import hook that resolves the old names in moved_names.py, with a DeprecationWarning for each use.
+
+An old module path gives the same module object as the new path, so classes keep their identity and a module's state
+exists once. `python -m OLD_PATH` runs the new module. The `objstore` package installs the hook when it is imported.
+"""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from collections.abc import Sequence
+from functools import partial
+from importlib import import_module
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from importlib.util import find_spec
+from types import CodeType, ModuleType
+from typing import Any
+
+from objstore.compatibility.moved_names import ATTRIBUTES, COMMANDS, MODULES, NAMES
+
+_NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
+"""The old module paths that are packages now, such as objstore.cli.doctor. They offer the names of the old module."""
+_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES)
+_COMMAND_SOURCE = """\
+import sys
+from {module} import {function} as main
+if __name__ == "__main__":
+    sys.exit(main())
+"""
+
+
+def install() -> None:
+    """Puts the hook in front of Python's own finders."""
+    if not any(isinstance(finder, _Finder) for finder in sys.meta_path):
+        sys.meta_path.insert(0, _Finder())
+
+
+class _Finder:
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        if name in _AMENDED:
+            spec = PathFinder.find_spec(name, path, target)
+            if spec is not None and isinstance(spec.loader, SourceFileLoader):
+                spec.loader = _AmendingLoader(name, spec.loader.path)
+            return spec
+        # For a package, `python -m` runs the submodule __main__.
+        parent, _, leaf = name.rpartition(".")
+        old = parent if leaf == "__main__" and parent in _NOW_PACKAGES else name
+        if old not in MODULES and old not in COMMANDS:
+            return None
+        # importlib.abc.Loader is only needed for the annotation, and importing it would slow down every command.
+        return ModuleSpec(name, _AliasLoader(old), origin=name)  # type: ignore[arg-type]
+
+
+class _AliasLoader:
+    """Loads an old module path."""
+
+    def __init__(self, old: str) -> None:
+        self._old = old
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        if self._old in COMMANDS:
+            _warn(f"{self._old}:main", COMMANDS[self._old])
+            exec(self.get_code(module.__name__), vars(module))
+        else:
+            _warn(self._old, MODULES[self._old])
+            # The import system returns whatever is in sys.modules afterwards.
+            sys.modules[module.__name__] = import_module(MODULES[self._old])
+
+    def get_code(self, name: str) -> CodeType:
+        """Returns the code that `python -m` runs."""
+        if self._old in COMMANDS:
+            module, _, function = COMMANDS[self._old].partition(":")
+            return compile(_COMMAND_SOURCE.format(module=module, function=function), f"<{name}>", "exec")
+        spec = find_spec(MODULES[self._old])
+        assert spec is not None and isinstance(spec.loader, SourceFileLoader)
+        code = spec.loader.get_code(spec.name)
+        assert code is not None
+        return code
+
+
+class _AmendingLoader(SourceFileLoader):
+    """Loads a current module and adds the old names of its definitions and of their attributes."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        if self.name in NAMES or self.name in _NOW_PACKAGES:
+            vars(module)["__getattr__"] = partial(_old_name, self.name)
+        for qualified, new in ATTRIBUTES.get(self.name, {}).items():
+            owner, _, old = qualified.partition(".")
+            setattr(getattr(module, owner), old, _OldAttribute(f"{self.name}.{qualified}", new))
+
+
+def _old_name(module: str, name: str) -> Any:
+    """Returns the value of an old module-level name. This is the module's __getattr__ (PEP 562)."""
+    home = MODULES[module] if module in _NOW_PACKAGES else module
+    new = NAMES.get(home, {}).get(name)
+    if new is None:
+        # `from package import submodule` asks for the attribute first, and must go on to import the submodule.
+        is_forwarded = home != module and not name.startswith("_") and find_spec(f"{module}.{name}") is None
+        if not is_forwarded or name not in vars(import_module(home)):
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        new = name
+    target = new if ":" in new else f"{home}:{new}"
+    _warn(f"{module}:{name}", target)
+    return _resolve(target)
+
+
+class _OldAttribute:
+    """A descriptor that forwards the old name of a method or attribute to the new one.
+
+    new: The attribute's new name, or "module:function" for a function that takes the instance.
+    """
+
+    def __init__(self, old: str, new: str) -> None:
+        self._old = old
+        self._new = new
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is not None:
+            _warn(self._old, self._new)
+        if ":" in self._new:
+            return self if instance is None else partial(_resolve(self._new), instance)
+        return getattr(owner, self._new, self) if instance is None else getattr(instance, self._new)
+
+
+def _resolve(target: str) -> Any:
+    module, _, name = target.partition(":")
+    return getattr(import_module(module), name)
+
+
+def _warn(old: str, new: str) -> None:
+    warnings.warn(f"{old} is deprecated; use {new}", DeprecationWarning, stacklevel=3)
