@@ -6,6 +6,7 @@ points 0 to 255). On the wire and on disk names are in title case, but for the f
 
 from __future__ import annotations
 
+import re
 from functools import lru_cache
 
 _SPELLED = {"etag": "Etag", "www-authenticate": "Www-Authenticate"}
@@ -19,6 +20,9 @@ the object's: an operator may have it keep any header."""
 UNDERSCORE = "=5F"
 """What stands for an underscore in the names of S3's metadata, on the way and on disk, as in Swift: in WSGI an
 underscore is a dash."""
+FIELD_NAME = re.compile(r"(?:[!#$%&'*+\-.^_`|~0-9A-Za-z\x80-\xff]|=5[Ff])+")
+"""A valid header name: the token characters of RFC 9110, bytes of UTF-8, and UNDERSCORE. HTTP and ssync share this
+definition, so that every name that can be stored can also be replicated."""
 BODY_CHECKSUM = "x-object-sysmeta-objstore-checksum"
 """The checksum of an object's body that an S3 client gave, where it stands with the object (s3/checksums.py)."""
 LATER = "x-objstore-later"

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from urllib.parse import unquote_to_bytes
 
-from objstore.core.headers import UNDERSCORE
+from objstore.core.headers import FIELD_NAME, UNDERSCORE
 from objstore.http.status import HTTPStatus
 
 __all__ = [
@@ -32,8 +32,6 @@ __all__ = [
 _TOKEN = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]"
 _REQUEST_LINE = re.compile(rf"({_TOKEN}{{1,32}}) ([\x21-\x7e\x80-\xff]+) HTTP/([0-9])\.([0-9])")
 _STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9][0-9]{2})(?: (.*))?")
-FIELD_NAME = re.compile(r"(?:[!#$%&'*+\-.^_`|~0-9A-Za-z\x80-\xff]|=5[Ff])+")
-"""What RFC 9110 calls a token, bytes of UTF-8, and what stands for an underscore (core/headers.UNDERSCORE)."""
 _LENGTH = re.compile(r"[0-9]{1,18}")
 _SHADOW = "_ "
 """Before the key of a name with an underscore, until it is dropped; no name has a blank."""

@@ -41,7 +41,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple, Protocol
 from urllib.parse import unquote_to_bytes
 
-from objstore.core.headers import is_true, title
+from objstore.core.headers import FIELD_NAME, is_true, title
 from objstore.core.names import quoted
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.wire.header_values import Header
@@ -65,7 +65,7 @@ _OFFER = re.compile(r"([0-9a-f]{32}) ([0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{1,16})?)(?
 _DELTA = re.compile(r"(-?[0-9a-f]{1,16})(?:__([0-9a-f]{1,16}))?")
 _WANTED = re.compile(r"([0-9a-f]{32}) (d?m?)")
 _METHODS = ("PUT", "POST", "DELETE")
-_HEADER = re.compile(r"([!#$%&'*+\-.^_`|~0-9A-Za-z\x80-\xff]+):[ \t]*([^\0\r\n]*?)[ \t]*")
+_HEADER = re.compile(rf"({FIELD_NAME.pattern}):[ \t]*([^\0\r\n]*?)[ \t]*")
 _PATH = re.compile(r"/[\x21-\x7e\x80-\xff]+")
 _SPELLED = {"etag": "ETag"}
 

@@ -29,6 +29,25 @@ def test_an_object_on_one_primary_comes_to_the_others(nodes, copies):
         assert copies.names(node, NAME) == copies.names(first, NAME)
 
 
+@pytest.mark.parametrize(
+    "suffix",
+    ["a=5Fb", "a.b", "!#$%&'*+^`|~", "größe".encode().decode("latin-1")],
+    ids=["S3 underscore", "dot", "token characters", "UTF-8"],
+)
+def test_every_metadata_name_that_can_be_stored_is_replicated(nodes, copies, suffix):
+    first, *others = copies.primaries(NAME)
+    copies.put(first, NAME, **{f"x-object-sysmeta-{suffix}": "from the PUT"})
+    copies.post(first, NAME, RECENT + 10, **{f"x-object-meta-{suffix}": "from the POST"})
+    counts = run_pass(make_replicator(nodes, first))
+    assert counts.get("failures", 0) == 0, counts
+
+    def metadata(node):
+        return {name: value for name, value in copies.read(node, NAME)[1].items() if value.startswith("from the ")}
+
+    assert sorted(metadata(first).values()) == ["from the POST", "from the PUT"]
+    assert [metadata(node) for node in others] == [metadata(first)] * len(others)
+
+
 def test_a_second_pass_finds_nothing_to_do(nodes, copies):
     first, *others = copies.primaries(NAME)
     copies.put(first, NAME)
