@@ -28,8 +28,28 @@ COMMANDS: dict[str, str] = {
 }
 """The old modules that only had a main() function, and the callable that replaces each."""
 
-NAMES: dict[str, dict[str, str]] = {}
+NAMES: dict[str, dict[str, str]] = {
+    "objstore.cluster.distribution": {"T": "objstore.compatibility.retired:T"},
+    "objstore.core.wildcards": {"Run": "objstore.compatibility.retired:Run"},
+    "objstore.http.environ": {
+        "Authorize": "objstore.http.hooks:Authorize",
+        "BeforeCommit": "objstore.http.hooks:BeforeCommit",
+        "S3Request": "objstore.core.operation:S3Request",
+        "ScriptRules": "objstore.http.hooks:ScriptRules",
+    },
+    "objstore.object.body": {"verified_into": "objstore.compatibility.retired:verified_into"},
+    "objstore.runtime.device_threads": {
+        "SLOW_S": "objstore.compatibility.retired:SLOW_S",
+        "WARY_S": "objstore.compatibility.retired:WARY_S",
+    },
+    "objstore.s3.tags": {"OF_OBJECT": "objstore.core.object_tags:TAGS_HEADER"},
+}
 """For each current module, its old names and their replacements. "module:name" is a name in another module."""
 
-ATTRIBUTES: dict[str, dict[str, str]] = {}
+ATTRIBUTES: dict[str, dict[str, str]] = {
+    "objstore.runtime.device_threads": {
+        "DeviceThreads.is_quick": "objstore.compatibility.retired:is_quick",
+        "DeviceThreads.run_here": "objstore.compatibility.retired:run_here",
+    },
+}
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""

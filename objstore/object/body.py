@@ -33,6 +33,8 @@ TINY_BYTES = 1 << 16
 BLOCK_BYTES = 4 << 20
 """Unit in which a large body is checked and sent."""
 READ_BYTES = 1 << 18
+_DEFAULT_THREADS = DeviceThreads(1)
+"""For callers that pass no threads. The object server passes its own, which have the drives' circuit breakers."""
 
 Quarantine = Callable[[StoredObject, str], None]
 """Sets an object aside; the text says why, for the log."""
@@ -175,7 +177,7 @@ class VerifiedBody:
 class SpanBody:
     """One range of an object, as it is."""
 
-    def __init__(self, stored: StoredObject, span: Span, threads: DeviceThreads) -> None:
+    def __init__(self, stored: StoredObject, span: Span, threads: DeviceThreads = _DEFAULT_THREADS) -> None:
         self._stored = stored
         self._threads = threads
         self._span = span
@@ -193,7 +195,7 @@ class SpanBody:
 class MultipartBody:
     """Several ranges of an object, framed as multipart/byteranges."""
 
-    def __init__(self, stored: StoredObject, framing: Multipart, threads: DeviceThreads) -> None:
+    def __init__(self, stored: StoredObject, framing: Multipart, threads: DeviceThreads = _DEFAULT_THREADS) -> None:
         self._stored = stored
         self._threads = threads
         self._framing = framing
@@ -218,7 +220,10 @@ class CacheDroppingBody:
     """Another body, after which the object's pages may leave the page cache."""
 
     def __init__(
-        self, body: VerifiedBody | SpanBody | MultipartBody, stored: StoredObject, threads: DeviceThreads
+        self,
+        body: VerifiedBody | SpanBody | MultipartBody,
+        stored: StoredObject,
+        threads: DeviceThreads = _DEFAULT_THREADS,
     ) -> None:
         self._threads = threads
         self._body = body

@@ -33,8 +33,11 @@ _idle: list[_Context] = []
 """Contexts that no thread uses now. There are never more than threads have synced at one time."""
 
 
-def sync_all(fds: Sequence[int]) -> None:
-    """Make open files and directories durable. Blocks. Raises OSError."""
+def sync_all(fds: Sequence[int], *, data_only: bool = False) -> None:
+    """Make open files and directories durable. Blocks. Raises OSError.
+
+    data_only: Has no effect, because fsync includes fdatasync. Callers of earlier releases pass it.
+    """
     left = list(fds)
     if len(left) > 1:
         try:

@@ -97,7 +97,7 @@ def action_of(method: str, target: Target, query: Mapping[str, str]) -> str:
 
 
 def s3_request(
-    environ: Mapping[str, Any], target: Target, query: Mapping[str, str], signed: Signed | None
+    environ: Mapping[str, Any], target: Target, query: Mapping[str, str], signed: Signed | None = None
 ) -> S3Request:
     method: str = environ["REQUEST_METHOD"]
     if query or target.bucket is None:

@@ -41,10 +41,10 @@ class Signed(NamedTuple):
 
     key: AccessKey
     content: str
-    version: str
-    is_url: bool
     signer: ChunkSigner | None = None
     region: str = ""
+    version: str = signature_v4.ALGORITHM
+    is_url: bool = False
 
 
 class Authentication:
@@ -107,7 +107,7 @@ class Authentication:
         if content in SIGNED_CHUNKS:
             chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)
             signer = ChunkSigner(chunk_key, claim.stamp, claim.scope, claim.signature)
-        return Signed(key, content, signature_v4.ALGORITHM, claim.lifetime_s is not None, signer, claim.region)
+        return Signed(key, content, signer, claim.region, is_url=claim.lifetime_s is not None)
 
     def _check_time(self, claim: signature_v4.Claim, now_s: float) -> None:
         at_s = _seconds(claim.stamp)
@@ -153,7 +153,7 @@ class Authentication:
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
             raise S3Error("InvalidRequest", "A body in signed chunks needs signature version 4.")
-        return Signed(key, content, signature_v2.VERSION, is_url=not authorization)
+        return Signed(key, content, version=signature_v2.VERSION, is_url=not authorization)
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
         """token: without one a temporary key is none."""

@@ -168,7 +168,8 @@ def test_one_pass_by_command_says_what_it_did(cluster):
     assert cluster.request("PUT", "/c/small-0", b"x")[0] == 201
     node = disks.primaries("small-0")[0]
     command = [
-        sys.executable, "-m", "objstore.cli.services", "object-replicator", str(cluster.directory.server_conf(node, "object")),
+        sys.executable, "-m", "objstore.cli.services", "object-replicator",
+        str(cluster.directory.server_conf(node, "object")),
         "--once", "--partitions", str(disks.ring.partition(disks.digest("small-0"))),
     ]  # fmt: skip
 

@@ -15,7 +15,6 @@ from objstore.s3.authentication import Signed
 from objstore.s3.call import Call
 from objstore.s3.payload import UNSIGNED
 from objstore.s3.settings import S3Settings
-from objstore.s3.signature_v4 import ALGORITHM
 from objstore.s3.target import Target
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, make_environ
@@ -49,10 +48,5 @@ def make_call(
     if user is not None:
         environ |= {keys.REMOTE_USER: user, keys.AUTHORIZE: _authorize}
         owner = user.partition(":")[0]
-        signed = Signed(
-            AccessKey("id", "secret", f"AUTH_{owner}", owner, user, lambda environ: None),
-            UNSIGNED,
-            ALGORITHM,
-            is_url=False,
-        )
+        signed = Signed(AccessKey("id", "secret", f"AUTH_{owner}", owner, user, lambda environ: None), UNSIGNED)
     return Call(app or RecordingApp(), environ, Target(bucket, key), query or {}, signed, None, S3Settings())

@@ -26,7 +26,6 @@ from objstore.s3.errors import S3Error
 from objstore.s3.payload import UNSIGNED
 from objstore.s3.routes import operation_of
 from objstore.s3.settings import S3Settings
-from objstore.s3.signature_v4 import ALGORITHM
 from objstore.s3.target import target_of
 from tests.support.object_filters import FilteredClient
 
@@ -121,7 +120,7 @@ class S3Site:
         return front
 
     def _answer(self, app, environ):
-        signed = Signed(self._key, UNSIGNED, ALGORITHM, is_url=False)
+        signed = Signed(self._key, UNSIGNED)
         query = Request(environ).query
         try:
             target = target_of(environ["PATH_INFO"], None)
