@@ -1,1 +1,1 @@
-"""Layer 5: the account server."""
+"""Layer 5: the account server and the account daemons."""

@@ -1,4 +1,4 @@
-"""The account server: a WSGI app over account databases. Started by paste as egg:objstore#account."""
+"""The account server, a WSGI application over account databases. PasteDeploy loads it as egg:objstore#account."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ def make_app(settings: AccountServerSettings, cluster: Cluster, clock: Clock) ->
         "POST": partial(change.post, service),
         "PUT": partial(put.put, service),
     }
-    levels = DatabaseLevels.of(service.node)
-    replicating = levels.replicating(partial(replicate.replicate, service))
-    return service.node.app(handlers, replicating, levels.handlers)
+    repair = DatabaseLevels.of(service.node)
+    replicating = repair.replicating(partial(replicate.replicate, service))
+    return service.node.app(handlers, replicating, repair.handlers)
 
 
 @reads(AccountServerSettings)
 def app_factory(global_conf: dict[str, str], **local_conf: str) -> BackendApp:
-    """PasteDeploy. Raises ConfigError."""
+    """Creates the application for PasteDeploy. Raises ConfigError."""
     settings = settings_for(AccountServerSettings, global_conf, local_conf)
     return make_app(settings, load_cluster(swift_dir_of(global_conf)), SystemClock())

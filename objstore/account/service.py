@@ -1,4 +1,4 @@
-"""What every handler of the account server works with, made once per process."""
+"""The dependencies of the account server's handlers, which are created once per process."""
 
 from __future__ import annotations
 
@@ -21,15 +21,18 @@ class AccountService:
     node: DatabaseNode
 
     def broker(self, path: BackendPath) -> AccountBroker:
-        """The account a path names. Raises DeviceUnavailable."""
+        """Returns the broker of the account that a path names. Raises DeviceUnavailable."""
         assert path.account is not None
         return AccountBroker(self.node.database(path, path.account))
 
     def check_metadata(self, metadata: meta.Metadata) -> None:
-        """Raises BadRequest when an account may not store this."""
+        """Raises BadRequest if the metadata exceeds the limits of an account."""
         meta.check_limits(metadata, META_PREFIX, self.node.limits)
 
 
 def metadata_of(request: Request, timestamp: Timestamp) -> meta.Metadata:
-    """The metadata that a request sets ('' removes), with its timestamp. Raises BadRequest."""
+    """Returns the metadata that a request sets, with its timestamp. An empty value removes an item.
+
+    Raises BadRequest.
+    """
     return meta.stamped(metadata_headers.stored(request.headers("x-account-"), KEPT_PREFIXES), timestamp)

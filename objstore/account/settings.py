@@ -9,4 +9,4 @@ from objstore.dbserver.settings import DatabaseServerSettings
 
 @dataclass(frozen=True)
 class AccountServerSettings(DatabaseServerSettings):
-    """How one account server keeps and serves accounts."""
+    """How the account server stores and serves accounts."""

@@ -1,1 +1,1 @@
-"""Layer 5: the container server."""
+"""Layer 5: the container server and the container daemons."""

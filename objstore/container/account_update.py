@@ -1,9 +1,9 @@
-"""Reporting a container to its account servers, in the course of its PUT or DELETE.
+"""Reports a container to its account servers during the container's PUT or DELETE.
 
-All replicas are sent the update at once and waited for. Who does not acknowledge it gets the next report of changed
-counts (reports.py), or that of the updater, which finds the container because its reported_* columns differ. An account
-server that stops answering must not slow every container request of the node: it is left alone until it answers again
-(peers/unresponsive.py). See doc/formats/servers.md.
+The update is sent to all replicas concurrently, and the request waits for them. A replica that does not acknowledge it
+receives the next report of changed counts (reporter.py), or the report of the updater, which finds the container
+because its reported_* columns differ. An unresponsive account server must not slow down every container request on the
+node, so it is skipped until it responds again (peers/unresponsive.py). See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -26,16 +26,21 @@ from objstore.wire.account_update import OVERRIDE_DELETED, AccountUpdate
 from objstore.wire.update_targets import Target
 
 WAIT_MAX_S = 0.5
-"""Longest a container request waits for an account server, whatever node_timeout says: the updater repairs."""
+"""The longest time that a container request waits for an account server, regardless of node_timeout.
+
+The updater repairs a missed update.
+"""
 
 Send = Callable[[Target, str, list[tuple[str, str]], float], int]
-"""(node, target, headers, timeout in seconds) → status of a PUT. Raises PeerError."""
+"""Sends a PUT and returns its status, given (server, request target, headers, timeout in seconds). Raises PeerError."""
 
 
 class AccountUpdates:
-    """Sends updates, and says once of each account server when it stops taking them. One per process.
+    """Sends account updates, and logs once when an account server stops accepting them. Each process has one.
 
-    is_strong: whether consistency is. Then a container that rows have revived is left to the updater (reported.py)."""
+    is_strong: The cluster has strong consistency. A deleted container that new rows have revived is then left to the
+    updater (report_state.py).
+    """
 
     def __init__(
         self,
@@ -56,7 +61,7 @@ class AccountUpdates:
     def send(
         self, request: Request, path: BackendPath, nodes: Sequence[Target], info: ContainerInfo
     ) -> list[int | None]:
-        """As report(), in the course of a request."""
+        """Calls report() with the headers of the request that caused the update."""
         return self.report(nodes, path, info, _request_headers(request))
 
     def report(
@@ -66,7 +71,7 @@ class AccountUpdates:
         info: ContainerInfo,
         more_headers: Sequence[tuple[str, str]],
     ) -> list[int | None]:
-        """The status each node answered with; None for one that gave no answer, or was not asked."""
+        """Returns the status from each account server, or None for one that did not respond or was skipped."""
         if self._is_strong and info.is_revived:
             return [None] * len(nodes)
         headers = [(title(name), value) for name, value in update_of(info).headers().items()]
@@ -84,7 +89,7 @@ class AccountUpdates:
         try:
             status = self._send(node, target, headers, self._timeout_s)
         except (PeerError, OSError) as error:
-            # A refusal costs nobody time, and a server that comes back needs its updates at once.
+            # A refused connection costs no time, and a server that comes back needs its updates at once.
             if isinstance(error, (ConnectTimedOut, PeerTimedOut)):
                 self._unresponsive.note_timeout(node.address)
             self._note_failure(node, f"error={error}")
@@ -95,31 +100,31 @@ class AccountUpdates:
             self._failing.discard(node.address)
         return status
 
-    def _note_failure(self, node: Target, why: str) -> None:
+    def _note_failure(self, node: Target, reason: str) -> None:
         if node.address not in self._failing:
             self._failing.add(node.address)
             where = f"account_server={node.host}:{node.port} device={node.device!r}"
-            self._logger.warning("%s %s: account updates are left for later", where, why)
+            self._logger.warning("%s %s: account updates are deferred", where, reason)
 
 
 def is_no_account(statuses: Sequence[int | None]) -> bool:
-    """Whether account servers were asked, and all said that there is no such account."""
+    """Returns whether there were account servers to update, and all of them responded with 404."""
     return bool(statuses) and all(status == HTTPStatus.NOT_FOUND for status in statuses)
 
 
 def is_unacknowledged(status: int | None) -> bool:
-    """Whether an account server with this answer has to get another report."""
+    """Returns whether an account server that responded with this status needs another report."""
     return status is None or status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 def account_nodes(request: Request) -> Sequence[Target]:
-    """Raises BadRequest."""
+    """Returns the account servers that a request names as its update targets. Raises BadRequest."""
     return update_targets.decode(update_targets.ACCOUNT, request.header)
 
 
 def update_of(info: ContainerInfo) -> AccountUpdate:
-    """What a container reports to its account."""
-    # A shard reports nothing: its root counts for it.
+    """Returns the values that a container reports to its account."""
+    # A shard reports zero counts, because its root reports them.
     counts = (info.object_count, info.bytes_used) if is_root(info) else (0, 0)
     return AccountUpdate(info.put_timestamp, info.delete_timestamp, *counts, info.storage_policy_index)
 

@@ -1,4 +1,4 @@
-"""The container server: a WSGI app over container databases. Started by paste as egg:objstore#container."""
+"""The container server, a WSGI application over container databases. PasteDeploy loads it as egg:objstore#container."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from objstore.wire.update_targets import Target, targets_of
 
 logger = logging.getLogger("objstore.container")
 
-_ANSWER_BYTES_MAX = 65536
+_RESPONSE_BYTES_MAX = 65536
 
 
 def make_app(
@@ -51,9 +51,14 @@ def make_app(
     unresponsive: UnresponsiveServers | None = None,
     shards: ShardUpkeep | None = None,
 ) -> BackendApp:
-    """send, unresponsive: how account servers get reports and are left alone (tests pass their own). account_nodes: who
-    keeps an account; None: changed counts are not reported from here, and neither are those of a device and partition
-    that is_handoff. shards: reports the counts of shards to their roots."""
+    """Builds the container server.
+
+    send: Sends a report to an account server. Tests pass their own.
+    account_nodes: Returns the servers of an account. If it is None, this server does not report changed counts.
+    is_handoff: Returns whether a drive is a handoff for a partition. Counts on a handoff are not reported.
+    unresponsive: Tracks the account servers to skip. Tests pass their own.
+    shards: Reports the counts of shards to their roots.
+    """
     updates = AccountUpdates(
         send or _sender(settings.conn_timeout),
         timeout_s=settings.node_timeout,
@@ -84,14 +89,14 @@ def make_app(
         "PUT": partial(_put, service),
         "UPDATE": partial(rows.update, service),
     }
-    levels = DatabaseLevels.of(service.node)
-    replicating = levels.replicating(partial(replicate.replicate, service))
-    return service.node.app(handlers, replicating, levels.handlers)
+    repair = DatabaseLevels.of(service.node)
+    replicating = repair.replicating(partial(replicate.replicate, service))
+    return service.node.app(handlers, replicating, repair.handlers)
 
 
 @reads(ContainerServerSettings)
 def app_factory(global_conf: dict[str, str], **local_conf: str) -> BackendApp:
-    """PasteDeploy. Raises ConfigError."""
+    """Creates the application for PasteDeploy. Raises ConfigError."""
     settings = settings_for(ContainerServerSettings, global_conf, local_conf)
     cluster = load_cluster(swift_dir_of(global_conf))
     server = settings_for(ServerSettings, global_conf, {})
@@ -116,7 +121,7 @@ def _account_nodes(cluster: Cluster) -> Callable[[str], Sequence[Target]]:
 
 
 def _handoffs(cluster: Cluster, bind_ip: str, port: int) -> Callable[[str, int], bool]:
-    """Whether a partition on a device of this server belongs on others, by the ring of the moment."""
+    """Returns a function that tells whether a local drive is a handoff for a partition, by the current ring."""
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     addresses = local_addresses(bind_ip)
     seen: list[tuple[Ring, dict[str, Device]]] = []
@@ -148,7 +153,7 @@ def _delete(service: ContainerService, request: Request) -> Response:
 
 
 def _sender(connect_timeout_s: float) -> Send:
-    """Sends over pooled connections; the pool is this process's own, filled after the fork."""
+    """Returns a Send function with its own connection pool, which is filled after the fork."""
     pool = ConnectionPool()
 
     def send(node: Target, target: str, headers: list[tuple[str, str]], timeout_s: float) -> int:
@@ -162,7 +167,7 @@ def _sender(connect_timeout_s: float) -> Send:
             framed,
             connect_timeout_s=connect_timeout_s,
             timeout_s=timeout_s,
-            max_body_bytes=_ANSWER_BYTES_MAX,
+            max_body_bytes=_RESPONSE_BYTES_MAX,
         )
         return head.status
 

@@ -1,13 +1,15 @@
-"""What an account knows of a container, and whether that has to be reported again. Pure.
+"""Pure rules that decide whether a container has to be reported to its account again.
 
-The columns reported_* of a container's database hold what every replica of its account has acknowledged last. A replica
-that was away has older counts, and its replicator would bring them to the others, who cannot tell which are newer. So a
-container goes on reporting until all have acknowledged. A report that only some may have taken puts the columns in
-doubt: if they stayed as they were, a container whose counts come back to them would need no report, and those few
-replicas would keep the wrong ones for good. See doc/formats/databases.md.
+The reported_* columns of a container's database hold the last report that every replica of the account acknowledged. An
+account replica that was down has older counts, and its replicator would push them to the others, which cannot tell
+which counts are newer. A container therefore keeps reporting until all replicas have acknowledged.
 
-Where consistency is strong, what comes into a deleted container is taken back (proxy/container_deletion.py). Its count
-would bring the container into the account's listing meanwhile, so it is reported only when it has stayed.
+A report that only some replicas may have stored sets the columns to IN_DOUBT. If the columns kept their values and the
+container's counts returned to those values, no report would be due, and those replicas would keep the wrong counts
+forever. See doc/formats/databases.md.
+
+With strong consistency, an object that arrives in a deleted container is rolled back (proxy/container_deletion.py). Its
+count would put the container into the account's listing meanwhile, so it is reported only if the object remains.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from objstore.db.container import ContainerInfo
 
 
 class Facts(NamedTuple):
-    """(put, delete, object count, bytes used), the arguments of ContainerBroker.reported()."""
+    """The values of a report, which are the arguments of ContainerBroker.reported()."""
 
     put_timestamp: str
     delete_timestamp: str
@@ -27,11 +29,11 @@ class Facts(NamedTuple):
 
 
 IN_DOUBT = Facts("0", "0", 0, 0)
-"""What no container that exists is like: it needs a report until everybody has acknowledged one."""
+"""A state that no existing container has, so a report stays due until all replicas have acknowledged one."""
 
 
 def facts(info: ContainerInfo) -> Facts:
-    """As they are now."""
+    """Returns the values that the container would report now."""
     return Facts(info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used)
 
 
@@ -57,5 +59,5 @@ def is_acknowledged_by_all(successes: int, replicas: int) -> bool:
 
 
 def is_acknowledged_by_majority(successes: int, replicas: int) -> bool:
-    """So that no reader of a quorum misses it."""
+    """Returns whether a majority has the report, so that no quorum read can miss it."""
     return successes * 2 > replicas

@@ -1,10 +1,12 @@
-"""Reporting to accounts the counts of containers that changed here, some seconds after the change.
+"""Reports the counts of changed containers to their accounts, a few seconds after the change.
 
-Object rows do not wait for the account. Each worker notes the containers whose rows it stored, and reports to all
-account replicas once per interval; when all have acknowledged, reported_* in the database say so. What is missed (a
-worker that ended, an account server that was down) is found by the updater, because reported_* still differ. Nothing
-runs while nothing changes. A container on a handoff is not reported, as by the updater: it may be behind, and the
-account cannot tell older counts from newer ones.
+A request that stores an object's row does not wait for the account. Each worker records the containers whose rows it
+stored, and reports them to all account replicas once per interval. When all replicas have acknowledged, the reported_*
+columns of the database are updated. If a report is lost, because a worker exited or an account server was down, these
+columns still differ, and the updater finds the container. No task runs while nothing changes.
+
+Like the updater, this module does not report a container on a handoff. It may be stale, and the account cannot tell
+older counts from newer ones.
 """
 
 from __future__ import annotations
@@ -24,11 +26,17 @@ from objstore.wire.account_update import OVERRIDE_DELETED
 from objstore.wire.update_targets import Target
 
 NOTED_MAX = 10_000
-"""Containers remembered between two rounds; beyond them the updater finds what is left."""
+"""The number of containers that are recorded between two rounds. The updater finds any further ones."""
 
 
 class Reports:
-    """nodes_of: the account servers of an account. interval_s: 0 turns reports off. One per process."""
+    """The periodic reporter of one process.
+
+    nodes_of: Returns the servers of an account.
+    interval_s: The time between rounds; 0 disables reports.
+    is_handoff: Returns whether a drive is a handoff for a partition.
+    shards: Also reports the counts of a shard to its root.
+    """
 
     def __init__(
         self,
@@ -40,8 +48,6 @@ class Reports:
         is_handoff: Callable[[str, int], bool] = lambda device, partition: False,
         shards: ShardUpkeep | None = None,
     ) -> None:
-        """is_handoff: whether a partition's containers belong on other devices than this. shards: reports the counts
-        of a shard to its root as well."""
         self._shards = shards
         self._is_handoff = is_handoff
         self._updates = updates
@@ -52,7 +58,7 @@ class Reports:
         self._is_running = False
 
     def note(self, path: BackendPath, broker: ContainerBroker) -> None:
-        """A container's rows have changed. Never waits."""
+        """Records that a container's rows have changed. Never blocks."""
         if not self._interval_s or len(self._noted) >= NOTED_MAX:
             return
         self._noted[broker.database.location.directory] = path, broker
@@ -61,7 +67,7 @@ class Reports:
             green.spawn(self._run)
 
     def report(self, path: BackendPath, broker: ContainerBroker) -> bool:
-        """Report one container, if that is due. False: the updater has to."""
+        """Reports one container if a report is due. Returns False if the updater has to repeat it."""
         info = broker.info()
         if not needs_report(info):
             return True
@@ -91,5 +97,5 @@ class Reports:
         try:
             if not self._is_handoff(path.device, int(path.partition)):
                 self.report(path, broker)
-        except Exception as error:  # One container's trouble must not keep the others from being reported.
+        except Exception as error:  # One failure must not prevent the reports of the other containers.
             self._logger.warning("container=%r error=%r: counts not reported to the account", path.name, error)

@@ -1,4 +1,4 @@
-"""What every handler of the container server works with, made once per process."""
+"""The dependencies of the container server's handlers, which are created once per process."""
 
 from __future__ import annotations
 
@@ -36,15 +36,15 @@ class ContainerService:
     account_updates: AccountUpdates
     realms: LiveRealms
     reports: Reports | None
-    """None: nobody but the updater reports changed counts to accounts."""
+    """If this is None, only the updater reports changed counts to accounts."""
 
     def broker(self, path: BackendPath) -> ContainerBroker:
-        """The container a path names. Raises DeviceUnavailable."""
+        """Returns the broker of the container that a path names. Raises DeviceUnavailable."""
         assert path.account is not None and path.container is not None
         return ContainerBroker(self.node.database(path, path.account, path.container))
 
     def note_change(self, path: BackendPath, broker: ContainerBroker) -> None:
-        """A container may have to be reported to its account."""
+        """Records that a container may have to be reported to its account."""
         if self.reports is not None:
             self.reports.note(path, broker)
 
@@ -56,24 +56,24 @@ class ContainerService:
         broker: ContainerBroker,
         info: ContainerInfo,
     ) -> list[int | None]:
-        """What each account server answered."""
+        """Reports a container to its account, and returns the status from each account server."""
         statuses = self.account_updates.send(request, path, nodes, info)
         if any(map(is_unacknowledged, statuses)):
             self.note_change(path, broker)
         return statuses
 
     def check_metadata(self, metadata: meta.Metadata) -> None:
-        """Raises BadRequest when a container may not store this."""
+        """Raises BadRequest if the metadata exceeds the limits of a container."""
         meta.check_limits(metadata, META_PREFIX, self.node.limits)
 
     def may_create(self, request: Request, account: str) -> bool:
-        """Whether a row or shard range makes the container it is for."""
+        """Returns whether a row or shard range creates its container if the container is missing."""
         if may_create(request.header):
             return True
         return self.node.is_auto_created(account) and not account.startswith(SHARDS_PREFIX)
 
     def policy_of(self, request: Request, header: str = POLICY_INDEX) -> int | None:
-        """The policy index a header names, None without it. Raises BadRequest for one that this cluster has not."""
+        """Returns the policy index in a header, or None if it is absent. Raises BadRequest for an unknown policy."""
         text = request.header(header)
         if text is None:
             return None
@@ -83,12 +83,15 @@ class ContainerService:
         return policy.index
 
     def row_policy(self, request: Request) -> int:
-        """The policy of an object's row: the header, else 0."""
+        """Returns the policy of an object's row, which is 0 if the request names none."""
         index = self.policy_of(request)
         return LEGACY_INDEX if index is None else index
 
     def metadata_of(self, request: Request, timestamp: Timestamp) -> meta.Metadata:
-        """The metadata that a request sets ('' removes), with its timestamp. Raises BadRequest."""
+        """Returns the metadata that a request sets, with its timestamp. An empty value removes an item.
+
+        Raises BadRequest.
+        """
         prefixes = (META_PREFIX, SYSMETA_PREFIX)
         items = dict(metadata_headers.stored(request.headers("x-container-"), prefixes))
         names = (*_KEPT_NAMES, "x-versions-location") if self.settings.allow_versions else _KEPT_NAMES

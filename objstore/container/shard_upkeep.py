@@ -34,7 +34,7 @@ from objstore.wire.shard_range import State
 
 ROWS_PER_BATCH = 500
 BATCHES_MAX = 100
-"""Batches of one container in one pass; the remaining rows wait for the next pass."""
+"""The number of batches of one container in one pass. The remaining rows wait for the next pass."""
 _REPORTING = frozenset({State.CREATED, State.CLEAVED, State.ACTIVE})
 """A shard in any other state is being split or shrunk, and the sharder reports it together with its successors."""
 _log = logging.getLogger("objstore.container")
@@ -44,7 +44,7 @@ Row = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class ShardUpkeep:
-    """ring: returns the current container ring."""
+    """Reports shard counts and forwards rows to shards. `ring` returns the current container ring."""
 
     calls: NodeClient
     ring: Callable[[], Ring]
@@ -52,7 +52,7 @@ class ShardUpkeep:
     clock: Clock
 
     def report_counts(self, broker: ContainerBroker, info: ContainerInfo) -> bool:
-        """Report a shard's counts to all primaries of its root. Returns False if the report has to be repeated."""
+        """Reports a shard's counts to all replicas of its root. Returns False if the report has to be repeated."""
         root = shards.root_of(info)
         if root == info.path or root.count("/") != 1 or not shard_range.may_hold_rows(info.path, root):
             return True
@@ -69,8 +69,10 @@ class ShardUpkeep:
         return all(is_success(status) or status == HTTPStatus.NOT_FOUND for status in statuses)
 
     def forward_rows(self, broker: ContainerBroker) -> None:
-        """Move the rows of a fully sharded container to its shards. A row is removed here only after a majority of its
-        shard's primaries has stored it."""
+        """Moves the rows of a fully sharded container to its shards.
+
+        A row is removed here only after a majority of its shard's replicas has stored it.
+        """
         state, database, after = broker.state(), broker.database, -1
         if state.sharding != SHARDED:
             return
@@ -85,7 +87,7 @@ class ShardUpkeep:
                 if self._is_stored(shard, rows, state.info.storage_policy_index):
                     database.write(partial(_remove, rows=rows))
                 else:
-                    _log.warning("container=%r shard=%r rows=%d: not forwarded", state.info.path, shard, len(rows))
+                    _log.warning("container=%r shard=%r rows=%d: rows not forwarded", state.info.path, shard, len(rows))
 
     def _is_stored(self, shard: str, rows: Sequence[Row], policy_index: int) -> bool:
         items = [{column: value for column, value in row.items() if column != "ROWID"} for row in rows]
@@ -93,7 +95,7 @@ class ShardUpkeep:
         return 2 * sum(map(is_success, statuses)) > len(statuses)
 
     def _send(self, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes) -> list[int]:
-        """The status from each member of account/container; 0 where there was no response."""
+        """Sends a request to each replica of account/container. Returns their statuses, with 0 for no response."""
         ring = self.ring()
         partition = ring.partition(self.secrets.digest(*path.split("/")))
         headers = [*headers, ("X-Timestamp", self.clock.now().internal), ("Content-Type", "application/json")]
@@ -102,7 +104,7 @@ class ShardUpkeep:
 
 
 def _next_batch(connection: sqlite3.Connection, after: int) -> tuple[dict[str | None, list[Row]], int]:
-    """The next rows by the name of their shard (None: no shard covers them), and the last ROWID among them."""
+    """Returns the next rows by the name of their shard (None if no shard covers them), and their last ROWID."""
     batch: dict[str | None, list[Row]] = {}
     for row in outbound.rows_after(connection, CONTAINERS, after, ROWS_PER_BATCH):
         shard = shards.range_for_update(connection, row["name"])
@@ -112,5 +114,5 @@ def _next_batch(connection: sqlite3.Connection, after: int) -> tuple[dict[str | 
 
 
 def _remove(connection: sqlite3.Connection, rows: Sequence[Row]) -> None:
-    """A row that has changed since it was read has a new ROWID, and stays."""
+    """Deletes forwarded rows. A row that has changed since it was read has a new ROWID, and is kept."""
     connection.executemany("DELETE FROM object WHERE ROWID = ?", [(row["ROWID"],) for row in rows])

@@ -1,1 +1,1 @@
-"""Layer 0: pure values and rules. Standard library only; no clock, no I/O."""
+"""Layer 0: pure values and rules. This package uses only the standard library, and no clock or I/O."""

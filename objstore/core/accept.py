@@ -1,6 +1,6 @@
-"""Content negotiation: which of a few media types an Accept header likes best (RFC 9110, section 12.5.1).
+"""Content negotiation: chooses the media type that an Accept header prefers (RFC 9110, section 12.5.1).
 
-One pass over the text, no regular expressions: the time is linear in its length whatever it holds (CVE-2026-71190).
+The parser makes one pass without regular expressions, so its time is linear for any input (CVE-2026-71190).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _TOKEN = frozenset("!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHI
 
 @dataclass(frozen=True, slots=True)
 class MediaRange:
-    """One entry of an Accept header. type and subtype are lower case and may be '*'."""
+    """One entry of an Accept header. `type` and `subtype` are in lower case, and may be '*'."""
 
     type: str
     subtype: str
@@ -32,10 +32,10 @@ class MediaRange:
 
 @lru_cache(maxsize=256)
 def best_match(accept: str, choices: Sequence[str]) -> str | None:
-    """The choice with the highest quality, or None when none is acceptable. Raises BadRequest.
+    """Returns the choice with the highest quality, or None if none is acceptable. Raises BadRequest.
 
-    A tie goes to the range that stands first in the header, then to the choice that stands first. choices: a tuple.
-    An empty header accepts everything.
+    A tie goes to the range that comes first in the header, and then to the first choice. An empty header accepts
+    everything. `choices` must be a tuple, because results are cached.
     """
     ranges = parse(accept)
     if not ranges:
@@ -55,14 +55,14 @@ def best_match(accept: str, choices: Sequence[str]) -> str | None:
 
 
 def parse(accept: str) -> list[MediaRange]:
-    """The media ranges of an Accept header, in its order. Raises BadRequest; empty entries are skipped."""
+    """Returns the media ranges of an Accept header in order, without empty entries. Raises BadRequest."""
     return [_media_range(entry) for entry in _split(accept, ",") if entry.strip()]
 
 
 def _media_range(text: str) -> MediaRange:
     name, *parameters = _split(text, ";")
     type_, slash, subtype = (part.lower() for part in name.strip().partition("/"))
-    if type_ == "*" and not slash:  # Old Java clients say `*`.
+    if type_ == "*" and not slash:  # Old Java clients send `*`.
         subtype = "*"
     if not _is_token(type_) or not _is_token(subtype) or (type_ == "*" and subtype != "*"):
         raise BadRequest(f"Invalid Accept header: {text.strip()[:80]!r}")
@@ -88,7 +88,7 @@ def _is_token(text: str) -> bool:
 
 
 def _split(text: str, separator: str) -> list[str]:
-    """Split where the separator stands outside quoted strings."""
+    """Splits text at each separator that is not inside a quoted string."""
     if '"' not in text:
         return text.split(separator)
     parts: list[str] = []

@@ -1,9 +1,11 @@
-"""Preconditions of a request against what is stored: If-Match and its like. RFC 9110, section 13.
+"""Evaluates the preconditions of a request, such as If-Match, against the stored state (RFC 9110, section 13).
 
-Evaluated in the order of the RFC's section 13.2.2: If-Match, If-Unmodified-Since, If-None-Match, If-Modified-Since.
-Our tags are strong. A weak one (W/"…") comes from a client behind a proxy that compresses: it equals ours in
-If-None-Match, and never in If-Match or If-Range. One thing is Swift's, because its clients rely on it:
-If-Unmodified-Since counts even beside a matching If-Match. Tags may come without quotes.
+The order is that of section 13.2.2: If-Match, If-Unmodified-Since, If-None-Match, If-Modified-Since. Stored entity tags
+are strong. A weak tag (W/"…") comes from a client behind a compressing proxy. It matches the stored tag in
+If-None-Match, but never in If-Match or If-Range. Tags may be sent without quotes.
+
+One rule follows Swift instead of the RFC, because Swift's clients rely on it: If-Unmodified-Since is evaluated even if
+If-Match has matched.
 """
 
 from __future__ import annotations
@@ -15,20 +17,23 @@ from email.utils import parsedate
 from enum import Enum
 
 OF_WRITES = ("if-match", "if-none-match", "if-unmodified-since")
-"""What a write may ask for; the others are about answers that have a body (RFC 9110, section 13.1)."""
+"""The preconditions that apply to writes. The others concern responses with a body (RFC 9110, section 13.1)."""
 
 
 class Verdict(Enum):
     PROCEED = "proceed"
     NOT_MODIFIED = "not modified"
-    """What the client has is current; only GET and HEAD ask."""
+    """The client's copy is current. This applies only to GET and HEAD."""
     FAILED = "failed"
-    """The state is not the one the client demanded."""
+    """The stored state is not the one that the client requires."""
 
 
 @dataclass(frozen=True, slots=True)
 class Conditions:
-    """The precondition headers of one request. None: not sent. Tags are without quotes; dates in seconds."""
+    """The precondition headers of one request. A field is None if its header is absent.
+
+    Tags have no quotes, and dates are in seconds since 1970.
+    """
 
     match: tuple[str, ...] | None = None
     none_match: tuple[str, ...] | None = None
@@ -37,7 +42,8 @@ class Conditions:
 
     @classmethod
     def of(cls, header: Callable[[str], str | None]) -> Conditions | None:
-        """From a request's headers (called with lower-case names); None when no condition is set."""
+        """Parses a request's headers, which `header` looks up by lower-case name. Returns None if there is no
+        condition."""
         match, none_match = header("if-match"), header("if-none-match")
         modified, unmodified = header("if-modified-since"), header("if-unmodified-since")
         if match is None and none_match is None and modified is None and unmodified is None:
@@ -50,7 +56,11 @@ class Conditions:
         )
 
     def verdict(self, etag: str | None, modified_s: int | None) -> Verdict:
-        """What a GET or HEAD may do. etag without quotes, modified_s as Last-Modified says; None: nothing is stored."""
+        """Evaluates the conditions for a GET or HEAD.
+
+        etag: The stored tag without quotes, or None if nothing is stored.
+        modified_s: The time in Last-Modified, or None if nothing is stored.
+        """
         if self.match is not None and not _lists(self.match, etag):
             return Verdict.FAILED
         if modified_s is not None and self.unmodified_since_s is not None and modified_s > self.unmodified_since_s:
@@ -63,9 +73,9 @@ class Conditions:
 
 
 def entity_tags(value: str, *, weakly: bool = False) -> tuple[str, ...]:
-    """The tags of a list, without quotes: '"a", b' -> ('a', 'b'). A weak tag keeps its W/ and so equals none.
+    """Parses a list of tags and removes their quotes: '"a", b' -> ('a', 'b'). A weak tag keeps W/ and matches nothing.
 
-    weakly: for the weak comparison of If-None-Match (RFC 9110, sections 8.8.3.2 and 13.1.2), where W/"a" is "a".
+    weakly: Use the weak comparison of If-None-Match, in which W/"a" equals "a" (RFC 9110, sections 8.8.3.2 and 13.1.2).
     """
     tags = (item.strip() for item in value.split(","))
     if weakly:
@@ -74,8 +84,10 @@ def entity_tags(value: str, *, weakly: bool = False) -> tuple[str, ...]:
 
 
 def range_applies(if_range: str | None, etag: str, modified_s: int) -> bool:
-    """Whether a Range header counts beside this If-Range value (RFC 9110, section 13.1.5): a strong tag that is the
-    stored one, or exactly the date of Last-Modified. None: it does."""
+    """Returns whether a Range header applies, given the value of If-Range (RFC 9110, section 13.1.5).
+
+    It applies if If-Range is absent, is the stored strong tag, or is exactly the date of Last-Modified.
+    """
     if if_range is None:
         return True
     text = if_range.strip()
@@ -84,8 +96,10 @@ def range_applies(if_range: str | None, etag: str, modified_s: int) -> bool:
 
 
 def parse_http_date(text: str) -> int | None:
-    """Seconds since 1970 of an HTTP date in any of its three forms (RFC 9110, section 5.6.7); None for anything else,
-    which is then ignored."""
+    """Parses an HTTP date in any of its three forms (RFC 9110, section 5.6.7) into seconds since 1970.
+
+    Returns None for any other text, and the header is then ignored.
+    """
     fields = parsedate(text)
     if fields is None:
         return None

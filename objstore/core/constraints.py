@@ -1,6 +1,7 @@
-"""The limits a request must keep before it costs anybody anything: names, metadata, headers. See doc/formats/names.md.
+"""Checks of the limits on names, metadata and headers, which run before any work is done for a request.
 
-Each check raises BadRequest with a reason for the client. Values are WSGI strings: a code point is a byte.
+Each check raises BadRequest with a reason for the client. Values are WSGI strings, in which each code point is one
+byte. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -15,11 +16,14 @@ from objstore.core.names import text_of
 def check_metadata(
     headers: Iterable[tuple[str, str]], kind: str, limits: Limits, value_length: int | None = None
 ) -> None:
-    """Headers of a PUT or POST, names lower case; kind: account, container or object.
+    """Checks the headers of a PUT or POST.
 
-    Accounts and containers keep metadata as text, so theirs must be UTF-8; an object keeps bytes. What several POSTs
-    add up to is checked where the set is stored. value_length: of one value, where that
-    is more than the limit.
+    Accounts and containers store metadata as text, so theirs must be UTF-8. Objects store bytes. The total of several
+    POSTs is checked by the server that stores the metadata.
+
+    headers: The headers, with lower-case names.
+    kind: "account", "container" or "object".
+    value_length: The maximum length of one value, if it is to be higher than the cluster's limit.
     """
     longest = max(value_length or 0, limits.max_meta_value_length)
     prefix = f"x-{kind}-meta-"
@@ -47,7 +51,7 @@ def check_metadata(
 
 
 def check_name(name: str, kind: str, limit: int) -> None:
-    """A name against its limit, in characters as Swift counts them."""
+    """Checks the length of a name, which is counted in characters as in Swift."""
     if len(name) > limit:
         raise BadRequest(f"{kind} name length of {len(name)} longer than {limit}")
 

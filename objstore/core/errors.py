@@ -1,6 +1,6 @@
-"""What deep code raises: facts about the store, with fields, never status codes (http/errors.py maps them).
+"""The domain errors that the lower layers raise. They carry fields but no status codes, which http/errors.py assigns.
 
-Expected outcomes are values, not exceptions; an error here ends the request or the job it happens in.
+Expected outcomes are returned as values. An error from this module ends the request or the job in which it occurs.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ __all__ = [
 
 
 class DomainError(Exception):
-    """Base of everything the store itself raises."""
+    """The base class of the store's own errors."""
 
 
 class BadRequest(DomainError):
-    """The caller sent something that can never be right. `reason` is shown to it."""
+    """The caller sent an invalid request. `reason` is shown to the caller."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -42,7 +42,7 @@ class BadRequest(DomainError):
 
 
 class InvalidName(BadRequest):
-    """A path or name that is not UTF-8, or has a part where none may be."""
+    """A path or name is not UTF-8, or has a part that is not allowed."""
 
 
 class BodyTooLarge(DomainError):
@@ -52,23 +52,23 @@ class BodyTooLarge(DomainError):
 
 
 class WrongBody(DomainError):
-    """A body came whole, and is not the one whose ETag the client had said."""
+    """A complete body does not match the ETag that the client sent."""
 
     def __init__(self, stated_etag: str, etag: str) -> None:
-        super().__init__(f"the body's ETag is {etag}, the request says {stated_etag}")
+        super().__init__(f"the body's ETag is {etag}, but the request specified {stated_etag}")
         self.etag = etag
 
 
 class ClientDisconnected(DomainError):
-    """The peer that sends the request went away before its body was whole."""
+    """The client disconnected before it had sent the whole body."""
 
 
 class ClientTooSlow(DomainError):
-    """The peer that sends the request let a deadline pass."""
+    """The client did not send its request within the timeout."""
 
 
 class NotFound(DomainError):
-    """Nothing under that name. `timestamp`: when it was deleted, if that is known."""
+    """Nothing is stored under the name. `timestamp` is the time of its deletion, if that is known."""
 
     def __init__(self, name: str, timestamp: Timestamp | None = None) -> None:
         super().__init__(f"{name!r}: not found")
@@ -77,7 +77,7 @@ class NotFound(DomainError):
 
 
 class Conflict(DomainError):
-    """What is stored is as new as the request, or newer. `timestamp`: of what is stored."""
+    """The stored version is at least as new as the request. `timestamp` is that of the stored version."""
 
     def __init__(self, name: str, timestamp: Timestamp) -> None:
         super().__init__(f"{name!r}: already at {timestamp.internal}")
@@ -86,23 +86,22 @@ class Conflict(DomainError):
 
 
 class Promised(Conflict):
-    """A write that is dated later was promised that none comes before it any more. `timestamp`: its own."""
+    """A conditional write with a later timestamp holds a promise that excludes older writes. `timestamp` is its own."""
 
 
 class LostPromise(DomainError):
-    """What was promised to a write does not hold any more: the object was changed by one dated earlier, or the write
-    took too long."""
+    """The promise to a conditional write has lapsed: an older write changed the object, or the write took too long."""
 
     def __init__(self, name: str) -> None:
-        super().__init__(f"{name!r}: not as it was when this write was promised")
+        super().__init__(f"{name!r}: the promise for this conditional write is no longer valid")
         self.name = name
 
 
 class NameCollision(DomainError):
-    """Another name with the same hash is stored in the place of this one. MD5 makes it possible, nobody has seen it."""
+    """Another name with the same hash is stored at this location. MD5 allows this, but it has never been observed."""
 
     def __init__(self, name: str) -> None:
-        super().__init__(f"{name!r}: another name lives in its place")
+        super().__init__(f"{name!r}: another name with the same hash is stored at this location")
         self.name = name
 
 
@@ -113,7 +112,7 @@ class UnknownPolicy(DomainError):
 
 
 class DeviceUnavailable(DomainError):
-    """The device is not there: unmounted, not a directory, or refused by the caller's checks."""
+    """The drive is unavailable: it is not mounted, is not a directory, or was rejected by the caller's checks."""
 
     def __init__(self, device: str, reason: str) -> None:
         super().__init__(f"{device}: {reason}")
@@ -122,18 +121,18 @@ class DeviceUnavailable(DomainError):
 
 
 class InsufficientStorage(DeviceUnavailable):
-    """The device is there but has no room: ENOSPC, EDQUOT, fallocate_reserve, or no space for xattrs."""
+    """The drive is present but has no space: ENOSPC, EDQUOT, fallocate_reserve, or no space for xattrs."""
 
 
 class LockTimeout(DomainError):
     def __init__(self, path: str, waited_s: float) -> None:
-        super().__init__(f"{path}: lock not got within {waited_s:g} s")
+        super().__init__(f"{path}: lock not acquired within {waited_s:g} s")
         self.path = path
         self.waited_s = waited_s
 
 
 class Corrupt(DomainError):
-    """Bytes on disk are not what was written. Whoever raises it has already quarantined what it names."""
+    """Data on disk differs from what was written. The code that raises this has already quarantined the path."""
 
     def __init__(self, path: str, reason: str) -> None:
         super().__init__(f"{path}: {reason}")

@@ -1,6 +1,7 @@
-"""Where a name lives: MD5 of the path between two cluster secrets, and the partition taken from its first bits.
+"""The hash that places a name: the MD5 of its path between two cluster secrets. Its first bits are the partition.
 
-See doc/formats/names.md. The secrets never change in the life of a cluster; with other ones every path is wrong.
+The secrets must never change during the life of a cluster, because every stored path depends on them. See
+doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ SUFFIX_LENGTH = 3
 
 @dataclass(frozen=True, slots=True)
 class HashSecrets:
-    """swift_hash_path_prefix and _suffix as bytes; at least one is not empty."""
+    """The values of swift_hash_path_prefix and swift_hash_path_suffix, of which at least one is not empty."""
 
     prefix: bytes
     suffix: bytes
@@ -23,7 +24,7 @@ class HashSecrets:
             raise ValueError("swift_hash_path_prefix and swift_hash_path_suffix are both empty")
 
     def digest(self, account: str, container: str | None = None, obj: str | None = None) -> bytes:
-        """The 16 raw bytes that place an account, a container or an object."""
+        """Returns the 16-byte digest that places an account, a container or an object."""
         path = f"/{account}"
         if container is not None:
             path = f"{path}/{container}"
@@ -34,15 +35,15 @@ class HashSecrets:
         ).digest()
 
     def hash_path(self, account: str, container: str | None = None, obj: str | None = None) -> str:
-        """The digest as 32 lower-case hex digits: the name of its directory."""
+        """Returns the digest as 32 lower-case hex digits, which is the name of its directory."""
         return self.digest(account, container, obj).hex()
 
 
 def partition_of(digest: bytes, part_shift: int) -> int:
-    """The partition of a raw digest; part_shift = 32 - part_power."""
+    """Returns the partition of a raw digest. `part_shift` is 32 minus the partition power."""
     return int.from_bytes(digest[:4], "big") >> part_shift
 
 
 def suffix_of(hash_hex: str) -> str:
-    """The directory between the partition and the hash directory."""
+    """Returns the name of the directory between the partition and the hash directory."""
     return hash_hex[-SUFFIX_LENGTH:]

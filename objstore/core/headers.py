@@ -1,7 +1,7 @@
-"""Header names and values as the whole project holds them.
+"""The representation of header names and values throughout the project.
 
-A mapping of headers inside objstore is a plain dict with lower-case names; values are WSGI strings (bytes as code
-points 0 to 255). On the wire and on disk names are in title case, but for the few that have a spelling of their own.
+Inside objstore, headers are a plain dict with lower-case names. Values are WSGI strings, which hold bytes as the code
+points 0 to 255. On the wire and on disk, names are in title case, except for a few with a spelling of their own.
 """
 
 from __future__ import annotations
@@ -14,16 +14,22 @@ OF_AN_ANSWER = frozenset({
     "last-modified", "server", "trailer", "transfer-encoding", "vary", "x-manifest-etag", "x-object-version-id",
     "x-openstack-request-id", "x-parts-count", "x-timestamp", "x-trans-id",
 })  # fmt: skip
-"""What an answer to GET says of itself, or of the object as it lies where it was read: no copy is given it. All else is
-the object's: an operator may have it keep any header."""
+"""The headers of a GET response that describe the response or the source location, and are never given to a copy.
+
+All other headers belong to the object, because an operator may configure objects to store any header.
+"""
 UNDERSCORE = "=5F"
-"""What stands for an underscore in the names of S3's metadata, on the way and on disk, as in Swift: in WSGI an
-underscore is a dash."""
+"""The escape for an underscore in S3 metadata names, in requests and on disk, as in Swift.
+
+WSGI does not distinguish an underscore from a dash.
+"""
 BODY_CHECKSUM = "x-object-sysmeta-objstore-checksum"
-"""The checksum of an object's body that an S3 client gave, where it stands with the object (s3/checksums.py)."""
+"""The header that stores, with an object, the body checksum that an S3 client supplied (s3/checksums.py)."""
 LATER = "x-objstore-later"
-"""Stands in a storage server's answer to a PUT, POST or DELETE where something has a later timestamp than the request,
-and says it: then some or all of it has changed nothing, whatever the status is."""
+"""The header by which a storage server reports a stored timestamp that is newer than a PUT, POST or DELETE.
+
+If it is present, some or all of the request had no effect, regardless of the status.
+"""
 NO_ROUTE = "x-backend-no-route"
 """Marks the proxy's response to a path outside the Swift API. The S3 filter reads it; the gatekeeper removes it."""
 _TRUE = frozenset({"true", "1", "yes", "on", "t", "y"})
@@ -31,33 +37,33 @@ _TRUE = frozenset({"true", "1", "yes", "on", "t", "y"})
 
 @lru_cache(maxsize=4096)
 def title(name: str) -> str:
-    """x-object-meta-color -> X-Object-Meta-Color."""
+    """Converts a header name to title case: x-object-meta-color -> X-Object-Meta-Color."""
     return _SPELLED.get(name.lower()) or "-".join(_text(_bytes(part).capitalize()) for part in name.split("-"))
 
 
 @lru_cache(maxsize=4096)
 def environ_key(name: str) -> str:
-    """The WSGI environ key of a header name in any case."""
+    """Returns the WSGI environ key for a header name in any case."""
     key = _text(_bytes(name).upper()).replace("-", "_")
     return key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
 
 
 @lru_cache(maxsize=4096)
 def header_name(key: str) -> str:
-    """The lower-case header name of a WSGI environ key: HTTP_X_AUTH_TOKEN -> x-auth-token."""
+    """Returns the lower-case header name for a WSGI environ key: HTTP_X_AUTH_TOKEN -> x-auth-token."""
     return _text(_bytes(key.removeprefix("HTTP_").replace("_", "-")).lower())
 
 
 @lru_cache(maxsize=4096)
 def lowered(name: str) -> str:
-    """A header name in lower case."""
+    """Converts the ASCII letters of a header name to lower case."""
     if name.isascii():
         return name.lower()
     return "".join([letter.lower() if letter.isascii() else letter for letter in name])
 
 
-# Case is folded in bytes: in a WSGI string the letters from 0x80 are parts of UTF-8 characters, and str.upper() would
-# break those (and turn some into code points that are no bytes at all).
+# Case is converted on bytes. In a WSGI string, the code points from 0x80 are parts of UTF-8 characters. str.upper()
+# would corrupt them, and would turn some into code points above 255.
 
 
 def _bytes(name: str) -> bytes:
@@ -69,5 +75,5 @@ def _text(name: bytes) -> str:
 
 
 def is_true(value: str | None) -> bool:
-    """Whether a header or query value says yes; everything else, None included, says no."""
+    """Returns whether a header or query value means true. Any other value, including None, means false."""
     return value is not None and value.strip().lower() in _TRUE

@@ -1,4 +1,4 @@
-"""What the proxy knows of an account or a container, as values that caches hold and middleware asks for."""
+"""The proxy's information about accounts, containers and objects, as values that are cached and used by middleware."""
 
 from __future__ import annotations
 
@@ -14,9 +14,13 @@ _UNUSED: Mapping[str, int] = {}
 
 @dataclass(frozen=True, slots=True)
 class AccountInfo:
-    """status: of the HEAD that told it (204, 404, 410 …). meta and sysmeta: lower-case names without their prefix.
+    """The result of an account HEAD.
 
-    policy_usage: <policy name in lower case>-bytes-used, -object-count, -container-count."""
+    status: The status of the response, such as 204, 404 or 410.
+    meta, sysmeta: The metadata by lower-case name, without its prefix.
+    policy_usage: The counts under the keys <policy>-bytes-used, -object-count and -container-count, where <policy> is
+    the policy's name in lower case.
+    """
 
     status: int
     container_count: int = 0
@@ -34,8 +38,11 @@ class AccountInfo:
 
 @dataclass(frozen=True, slots=True)
 class ContainerInfo:
-    """As AccountInfo, of a container. policy_index is the container's storage policy. was_deleted: later than it was
-    last put; it is there for objects that came since."""
+    """The result of a container HEAD. `status`, `meta` and `sysmeta` are as in AccountInfo.
+
+    policy_index: The container's storage policy.
+    was_deleted: The container's deletion is newer than its last PUT, and it exists only because objects arrived since.
+    """
 
     status: int
     object_count: int = 0
@@ -57,24 +64,28 @@ class ContainerInfo:
 
     @property
     def is_sharded(self) -> bool:
-        """Whether its rows are in shard containers, or are being moved there."""
+        """Whether the container's rows are in shard containers, or are being moved there."""
         return self.sharding_state in SHARDED_STATES
 
     @property
     def is_closed(self) -> bool:
-        """Whether somebody is about to delete it: nothing is put into it until that is settled."""
+        """Whether a deletion of the container is in progress. No object is written to it until that is resolved."""
         return is_true(self.sysmeta.get("closed"))
 
     @property
     def keeps_versions(self) -> bool:
-        """Whether what a PUT replaces stays, here or in another container."""
+        """Whether an object that a PUT replaces is kept, in this container or in another one."""
         is_elsewhere = self.sysmeta.get("versions-location") or self.versions
         return bool(is_elsewhere) or is_true(self.sysmeta.get("versions-enabled"))
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectInfo:
-    """status: of the HEAD that told it. headers: as stored, lower-case names, system metadata among them."""
+    """The result of an object HEAD.
+
+    status: The status of the response.
+    headers: The stored headers by lower-case name, including system metadata.
+    """
 
     status: int
     headers: Mapping[str, str] = field(default_factory=lambda: _EMPTY)

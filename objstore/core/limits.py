@@ -1,4 +1,7 @@
-"""The limits of names, metadata and listings: [swift-constraints], published in /info. See doc/formats/names.md."""
+"""The limits on names, metadata and listings, which are set in [swift-constraints] and published in /info.
+
+See doc/formats/names.md.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ GIBIBYTE = 1 << 30
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Sizes are bytes of UTF-8. Defaults are Swift's."""
+    """The cluster's limits. Sizes are in bytes of UTF-8, and the defaults are Swift's."""
 
     max_file_size: int = 5 * GIBIBYTE + 2
     max_meta_name_length: int = 128

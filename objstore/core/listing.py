@@ -1,9 +1,14 @@
-"""Listings of accounts and containers: which form is asked for, and the text and XML of a page of items.
+"""Listings of accounts and containers: the selection and format of a page, and its text and XML forms.
 
-An item is the mapping that stands in the JSON form: {name, count, bytes, last_modified[, storage_policy]} of an
-account, {bytes, hash, name, content_type, last_modified} of a container, or {subdir} of either. Backends and the
-proxy's listing filter share these rules. Names are text and may hold anything: everything is escaped where XML needs it
-(CVE-2013-2161), and characters that XML 1.0 cannot hold at all become U+FFFD, so that a page always parses.
+An item is the mapping that appears in the JSON form:
+
+    in an account     {name, count, bytes, last_modified[, storage_policy]}
+    in a container    {bytes, hash, name, content_type, last_modified}
+    in either         {subdir}
+
+The storage servers and the proxy's listing filter share these rules. A name may contain any character, so all values
+are escaped for XML (CVE-2013-2161). Characters that XML 1.0 cannot represent become U+FFFD, so that a page always
+parses.
 """
 
 from __future__ import annotations
@@ -32,10 +37,12 @@ _OBJECT_KEYS = ("name", "hash", "bytes", "content_type", "last_modified")
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """What part of a listing is asked for. Empty text: not asked. limit: items, subdirs counted.
+    """The requested part of a listing. An empty string means that the parameter is absent.
 
-    With reverse, marker is still where the page begins: names below it, down to end_marker. path: the objects directly
-    in that pseudo-directory; it overrides prefix and delimiter. allow_reserved: show names that begin with NUL.
+    limit: The number of items, including subdirectories.
+    path: Lists the objects directly in that pseudo-directory, and overrides prefix and delimiter.
+    reverse: The page still begins at marker, and has the names below it, down to end_marker.
+    allow_reserved: Includes the names that begin with NUL.
     """
 
     limit: int
@@ -56,14 +63,14 @@ class Selection:
 
 
 class OverLimit(BadRequest):
-    """A page larger than the cluster gives (412)."""
+    """The requested page is larger than the cluster's limit (412)."""
 
 
 def listing_type(format_parameter: str | None, accept: str | None) -> str | None:
-    """The media type of a listing, or None when none of ours is acceptable (406).
+    """Returns the media type of a listing, or None if no supported type is acceptable (406).
 
-    A known format parameter beats Accept; an unknown one counts as absent. Text wins where several are equally liked.
-    Raises BadRequest for an invalid Accept header (RFC 9110, section 12.5.1).
+    A known format parameter overrides Accept, and an unknown one is ignored. Text wins if several types are equally
+    acceptable. Raises BadRequest for an invalid Accept header (RFC 9110, section 12.5.1).
     """
     if format_parameter:
         known = _BY_FORMAT.get(format_parameter.lower())
@@ -75,7 +82,7 @@ def listing_type(format_parameter: str | None, accept: str | None) -> str | None
 
 
 def page_limit(parameter: str | None, most: int) -> int:
-    """Items of a page: the limit parameter where it is decimal digits, else `most`. Raises OverLimit above `most`."""
+    """Returns the limit parameter if it consists of decimal digits, or else `most`. Raises OverLimit above `most`."""
     if not parameter or not (parameter.isascii() and parameter.isdigit()):
         return most
     limit = int(parameter[:20])
@@ -85,7 +92,7 @@ def page_limit(parameter: str | None, most: int) -> int:
 
 
 def to_text(items: Iterable[Mapping[str, Any]]) -> bytes:
-    """A name or subdir a line; an empty page is empty."""
+    """Formats a page with one name or subdirectory per line. An empty page gives an empty body."""
     return "".join([f"{item['name'] if 'name' in item else item['subdir']}\n" for item in items]).encode(
         "utf-8", "surrogateescape"
     )
@@ -107,11 +114,11 @@ def to_xml_container(container: str, items: Iterable[Mapping[str, Any]]) -> byte
 
 
 def after_prefix(prefix: str) -> str | None:
-    """The least text greater than every text that starts with prefix, in code point order; None when there is none."""
+    """Returns the least string, in code point order, that is greater than all strings with this prefix, or None."""
     for end in range(len(prefix), 0, -1):
         point = ord(prefix[end - 1]) + 1
         if point <= 0x10FFFF:
-            # Surrogates have no UTF-8, and nothing is stored between them and U+E000.
+            # Surrogates cannot be encoded as UTF-8, so the next storable code point is U+E000.
             return prefix[: end - 1] + chr(0xE000 if 0xD800 <= point <= 0xDFFF else point)
     return None
 
@@ -119,7 +126,7 @@ def after_prefix(prefix: str) -> str | None:
 def _element(kind: str, item: Mapping[str, Any], keys: tuple[str, ...]) -> str:
     if "subdir" in item:
         name = _attribute(item["subdir"])
-        # An account's subdir has its name as an attribute only.
+        # In an account listing, a subdirectory's name appears only as an attribute.
         if kind == "container":
             return f"<subdir name={name} />"
         return f"<subdir name={name}><name>{_escaped(item['subdir'])}</name></subdir>"

@@ -1,12 +1,12 @@
-"""Text of any length in the metadata of a container, whose values have a few thousand characters at most. Pure.
+"""Stores long text in a container's metadata, whose values are limited to a few thousand characters. Pure.
 
-The text is compressed, written in base64, and cut:
+The text is compressed, encoded as base64, and split into pieces:
 
-    name      3:eNq…      how many pieces there are, and the first
+    name      3:eNq…      the number of pieces, and the first piece
     name-1    …
     name-2    …
 
-Pieces that an earlier, longer text has left behind are not read.
+Pieces that remain from an earlier, longer text are ignored.
 """
 
 from __future__ import annotations
@@ -18,26 +18,28 @@ from collections.abc import Mapping
 from objstore.core.errors import BadRequest
 
 _PIECE = 4000
-"""Far below what a header may have in any server of a cluster."""
+"""The length of a piece, which is far below the header size limit of any server in a cluster."""
 _PIECES_MAX = 8
 _TEXT_BYTES_MAX = 1 << 20
 
 
 def cut(name: str, text: str) -> dict[str, str]:
-    """The text in pieces, by name; '' for none. Raises BadRequest for one that is too long."""
+    """Returns the pieces of a text by metadata name. An empty text gives ''. Raises BadRequest if it is too long."""
     if not text:
         return {name: ""}
     packed = b64encode(zlib.compress(text.encode("utf-8", "surrogateescape"), 9)).decode()
     pieces = [packed[at : at + _PIECE] for at in range(0, len(packed), _PIECE)]
     if len(pieces) > _PIECES_MAX:
-        raise BadRequest(f"Too long to be kept: {len(packed)} characters when compressed, of {_PIECE * _PIECES_MAX}.")
+        raise BadRequest(
+            f"Too long to store: {len(packed)} characters when compressed; the limit is {_PIECE * _PIECES_MAX}."
+        )
     found = {name: f"{len(pieces)}:{pieces[0]}"}
     found.update((f"{name}-{index}", piece) for index, piece in enumerate(pieces[1:], 1))
     return found
 
 
 def joined(name: str, values: Mapping[str, str]) -> str | None:
-    """The text that cut() made. None: there is none. Raises ValueError for one that is damaged."""
+    """Reassembles the text that cut() has split, or returns None if there is none. Raises ValueError for damage."""
     first = values.get(name)
     if not first:
         return None
@@ -49,5 +51,5 @@ def joined(name: str, values: Mapping[str, str]) -> str | None:
     except zlib.error as error:
         raise ValueError(str(error)) from None
     if not unpacker.eof:
-        raise ValueError(f"{name} is cut off, or longer than {_TEXT_BYTES_MAX} bytes")
+        raise ValueError(f"{name} is truncated, or longer than {_TEXT_BYTES_MAX} bytes")
     return data.decode("utf-8", "surrogateescape")

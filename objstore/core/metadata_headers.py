@@ -1,4 +1,4 @@
-"""Metadata between request headers (lower case, WSGI strings) and databases (title case, real text)."""
+"""Converts metadata between request headers (lower case, WSGI strings) and databases (title case, decoded text)."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from objstore.core.names import text_of, wsgi_of
 
 
 def stored(headers: Iterable[tuple[str, str]], prefixes: tuple[str, ...]) -> Iterator[tuple[str, str]]:
-    """(name, value) as a database keeps it, for headers of these prefixes with something after the prefix.
+    """Yields the stored (name, value) of each header whose name extends one of these prefixes.
 
-    Raises BadRequest when a name or value is not UTF-8.
+    Raises BadRequest if a name or value is not UTF-8.
     """
     for name, value in headers:
         if name.startswith(prefixes) and name not in prefixes:
@@ -23,5 +23,5 @@ def stored(headers: Iterable[tuple[str, str]], prefixes: tuple[str, ...]) -> Ite
 
 
 def sent(items: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Headers of stored metadata."""
+    """Converts stored metadata to response headers."""
     return {wsgi_of(name): wsgi_of(value) for name, value in items}

@@ -1,8 +1,8 @@
-"""Paths of requests, parsed once into the names everything later uses.
+"""Request paths, which are parsed once into the names that all later code uses.
 
-Names are text. On the wire a path is UTF-8, percent-encoded once; WSGI hands it over decoded, its bytes as code points
-0 to 255. client_path() and backend_path() turn that into text and refuse what is not UTF-8. Names that begin with
-NUL are reserved for the system; inside a cluster they travel as %00.
+Names are text. On the wire, a path is UTF-8 and percent-encoded once. WSGI passes it on decoded, with its bytes as the
+code points 0 to 255. client_path() and backend_path() convert that to text, and reject invalid UTF-8. Names that begin
+with NUL are reserved for the system, and are sent as %00 within a cluster.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from objstore.core.errors import BadRequest, InvalidName
 
 RESERVED = "\0"
 SYSTEM_ACCOUNT = "."
-"""Begins the names of the system's own accounts, whose rows may name any object of any account."""
+"""The prefix of the system's own accounts, whose rows may name any object of any account."""
 SHARDS_PREFIX = ".shards_"
-"""Shards of an account's containers lie in the account of this prefix and its name."""
+"""The shards of an account's containers are stored in the account with this prefix and that account's name."""
 _SAFE = "/~"
 _needs_no_quotes = re.compile(r"[A-Za-z0-9_.~/-]*").fullmatch
 _control = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]").search
 
 
 class ClientPath(NamedTuple):
-    """/version[/account[/container[/object]]] as a client sends it. Absent parts are None, never empty."""
+    """A client's path, /version[/account[/container[/object]]]. An absent part is None, never empty."""
 
     version: str
     account: str | None = None
@@ -33,7 +33,10 @@ class ClientPath(NamedTuple):
 
 
 class BackendPath(NamedTuple):
-    """/device/partition[/account[/container[/object]]] between servers. partition is text: it names a directory."""
+    """A path between servers, /device/partition[/account[/container[/object]]].
+
+    The partition is text, because it names a directory.
+    """
 
     device: str
     partition: str
@@ -43,20 +46,20 @@ class BackendPath(NamedTuple):
 
     @property
     def name(self) -> str:
-        """/account[/container[/object]]: what the metadata key `name` holds."""
+        """The path /account[/container[/object]], which is the value of the metadata key `name`."""
         if self.obj is not None:
             return f"/{self.account}/{self.container}/{self.obj}"
         return "".join([f"/{part}" for part in (self.account, self.container) if part is not None])
 
     @property
     def of_object(self) -> tuple[str, str, str]:
-        """(account, container, object) of a path that has all of them."""
+        """The (account, container, object) of a path that has all three."""
         assert self.account is not None and self.container is not None and self.obj is not None
         return self.account, self.container, self.obj
 
 
 def text_of(wsgi_text: str) -> str:
-    """Text of a WSGI string (bytes as code points). Raises InvalidName when the bytes are not UTF-8."""
+    """Decodes a WSGI string, whose code points are bytes. Raises InvalidName if the bytes are not UTF-8."""
     if wsgi_text.isascii():
         return wsgi_text
     try:
@@ -66,27 +69,28 @@ def text_of(wsgi_text: str) -> str:
 
 
 def has_control_characters(text: str) -> bool:
-    """Whether a name from elsewhere could break a line, or has halves of surrogate pairs, which are no text.
+    """Returns whether an external name has characters that could break a line, or lone surrogates.
 
-    Blanks of all scripts are fine. str.isprintable() refuses U+00A0 and U+3000, which stand in people's names."""
+    Spaces of all scripts are allowed. str.isprintable() would reject U+00A0 and U+3000, which occur in people's names.
+    """
     return _control(text) is not None
 
 
 def wsgi_of(text: str) -> str:
-    """The WSGI string of text: the inverse of text_of."""
+    """Encodes text as a WSGI string. This is the inverse of text_of()."""
     return text if text.isascii() else text.encode("utf-8", "surrogateescape").decode("latin-1")
 
 
 def quoted(path: str) -> str:
-    """A path of text percent-encoded once, slashes kept: what stands in a request line."""
+    """Percent-encodes a path for a request line, and keeps its slashes."""
     return path if _needs_no_quotes(path) else quote(path.encode("utf-8", "surrogateescape"), safe=_SAFE)
 
 
 def client_path(wsgi_path: str) -> ClientPath | None:
-    """The names of a client's path, or None when it is not /version/account…; empty inner parts make it None too.
+    """Parses a client's path. Returns None if it has no version, or has an empty inner part.
 
-    A trailing slash after an account or a container is dropped; an object keeps every slash it has.
-    Raises InvalidName when the path is not UTF-8.
+    A trailing slash after an account or a container is dropped. An object's name keeps all of its slashes. Raises
+    InvalidName if the path is not UTF-8.
     """
     parts = text_of(wsgi_path).split("/", 4)
     if parts[0] or len(parts) < 2 or not parts[1]:
@@ -100,7 +104,7 @@ def client_path(wsgi_path: str) -> ClientPath | None:
 
 
 def backend_path(wsgi_path: str, least: int, most: int) -> BackendPath:
-    """The names of a backend path of `least` to `most` parts (device is the first). Raises BadRequest."""
+    """Parses a backend path with `least` to `most` parts, of which the drive is the first. Raises BadRequest."""
     parts = text_of(wsgi_path).split("/", 5)
     names = parts[1:]
     if len(names) > least and not names[-1]:
@@ -120,7 +124,7 @@ def is_reserved(name: str) -> bool:
 
 
 def _check_reserved(names: list[str]) -> None:
-    """NUL only at the start of a name, and container and object reserved together."""
+    """Checks that only reserved names contain NUL, and that a container and its object are both reserved or neither."""
     if names and names[0].startswith(SYSTEM_ACCOUNT):
         return
     for name in names:

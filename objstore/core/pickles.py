@@ -1,7 +1,7 @@
-"""The only place that unpickles or pickles: Swift's disks and wire hold pickles, so we read and write just those.
+"""The only module that uses pickle. Swift's disk and wire formats contain pickles, and only those are supported.
 
-loads() admits plain containers, text, bytes and numbers, and the few names that Swift's own pickles hold; any
-other name in the stream is refused before it is looked up. dumps() writes protocol 2, the only one every reader shares.
+loads() accepts plain containers, text, bytes, numbers, and the few global names that occur in Swift's own pickles. Any
+other name is rejected before it is looked up. dumps() writes protocol 2, the only one that every reader supports.
 """
 
 from __future__ import annotations
@@ -17,26 +17,26 @@ from typing import Any
 
 
 class UnsafePickle(ValueError):
-    """A pickle that is broken, or names something beyond the allow-list."""
+    """A pickle is malformed, or refers to a name that is not on the allow-list."""
 
 
 class _Record:
-    """An instance of a foreign class of the allow-list, reduced to its attributes."""
+    """An instance of one of Swift's classes on the allow-list, reduced to its attributes."""
 
     def __setstate__(self, state: Any) -> None:
         self.__dict__.update(state)
 
 
 def _reconstruct(kind: type, base: type, state: Any) -> Any:
-    """copy_reg._reconstructor for dict subclasses: the mapping alone."""
+    """Replaces copy_reg._reconstructor for subclasses of dict, and returns only the mapping."""
     return dict(state) if state else {}
 
 
 def _rebuild_array(kind: type, typecode: str, machine_format: int, data: bytes) -> array.array[Any]:
-    """array._array_reconstructor, sizes checked by array itself; machine formats as the array module numbers them."""
+    """Replaces array._array_reconstructor. The array module checks the sizes and defines the machine format codes."""
     rebuilt: array.array[Any] = array.array(typecode)
     rebuilt.frombytes(data)
-    # Odd numbers of the unsigned 16 and 32 bit formats are big-endian.
+    # These odd codes are the big-endian integer formats.
     if machine_format in (3, 5, 7, 9, 11, 13):
         rebuilt.byteswap()
     return rebuilt
@@ -78,29 +78,30 @@ class _Reader(pickle.Unpickler):
 
 
 def loads(data: bytes, *, encoding: str = "bytes") -> Any:
-    """Plain values of a pickle. encoding: how Python 2 byte strings come out. Raises UnsafePickle on anything else."""
+    """Unpickles plain values, and raises UnsafePickle for anything else. `encoding` decodes Python 2 byte strings."""
     return _loads(data, _PLAIN, encoding)
 
 
 def loads_builder(data: bytes) -> Any:
-    """As loads, admitting array.array and the attribute style of very old ring builders."""
+    """Unpickles like loads(), and also accepts array.array and the instances that very old builder files contain."""
     value = _loads(data, _BUILDER, "latin-1")
     return vars(value) if isinstance(value, _Record) else value
 
 
 def dumps(value: Any, protocol: int = 2) -> bytes:
-    """Protocol 2 of plain values: the bytes that every Swift release reads."""
+    """Pickles plain values, by default with protocol 2, which every Swift release reads."""
     return pickle.dumps(value, protocol=protocol)
 
 
 def dumps_bytes(pairs: Mapping[bytes, bytes]) -> bytes:
-    """As dumps() of a mapping of bytes to bytes, to the byte, in seven tenths of the time.
+    """Pickles a mapping of bytes to bytes, with exactly the output of dumps() and in 70 % of the time.
 
-    Protocol 2 has no bytes: each is a call of _codecs.encode(text, "latin1"), which pickle looks up anew. Only the
-    numbers under which it remembers every step (BINPUT) differ from one string to the next."""
+    Protocol 2 has no bytes type. Each value is a call of _codecs.encode(text, "latin1"), which pickle looks up every
+    time. Only the memo indexes (BINPUT) differ from one string to the next.
+    """
     strings = [*chain.from_iterable(pairs.items())]
-    if not 4 <= len(strings) <= len(_REMEMBERED) or min(map(len, strings)) < 2:
-        # A lone pair, larger numbers, and the bytes that Python holds once only are written in other ways.
+    if not 4 <= len(strings) <= len(_MEMO_OPCODES) or min(map(len, strings)) < 2:
+        # pickle uses other opcodes for a single pair, for larger memo indexes, and for bytes that Python interns.
         return dumps(dict(pairs))
     if not b"".join(strings).isascii():
         strings = [string.decode("latin-1").encode() for string in strings]
@@ -108,11 +109,11 @@ def dumps_bytes(pairs: Mapping[bytes, bytes]) -> bytes:
 
 
 def loads_bytes(data: bytes) -> dict[bytes, bytes] | None:
-    """The mapping that dumps_bytes() wrote in its own way; None for anything else, which loads() may understand."""
+    """Parses the output of the fast path of dumps_bytes(). Returns None for other data, which loads() may accept."""
     if not data.startswith(_BEGIN):
         return None
-    # A guess, for a string may hold what stands between two. It is right if it makes the same pickle.
-    pieces = data[len(_BEGIN) : -len(_END)].split(_NEXT, len(_REMEMBERED) - 1)
+    # This split is a guess, because a string may contain the separator. It is right if it reproduces the pickle.
+    pieces = data[len(_BEGIN) : -len(_END)].split(_NEXT, len(_MEMO_OPCODES) - 1)
     strings = [piece[string] for piece, string in zip(pieces, _STRING_IN, strict=False)]
     if len(strings) % 2 or _pickle_of(strings) != data:
         return None
@@ -125,13 +126,13 @@ def loads_bytes(data: bytes) -> dict[bytes, bytes] | None:
 
 
 def _pickle_of(strings: list[bytes]) -> bytes:
-    """strings: keys and values in turn, as UTF-8; no more of them than _REMEMBERED has."""
-    written = map(b"".join, zip(map(_LENGTH.pack, map(len, strings)), strings, _REMEMBERED, strict=False))
+    """Builds the pickle of alternating keys and values, given as UTF-8. There are at most len(_MEMO_OPCODES)."""
+    written = map(b"".join, zip(map(_LENGTH.pack, map(len, strings)), strings, _MEMO_OPCODES, strict=False))
     return _BEGIN + _NEXT.join(written) + _END
 
 
-def _remembered(index: int) -> bytes:
-    """The opcodes behind the string of an index."""
+def _memo_opcodes(index: int) -> bytes:
+    """Returns the opcodes that follow the string at an index."""
     if index == 0:
         return b"q\x02X\x06\x00\x00\x00latin1q\x03\x86q\x04Rq\x05"
     number = 3 + 3 * index
@@ -140,8 +141,8 @@ def _remembered(index: int) -> bytes:
 
 _BEGIN, _NEXT, _END = b"\x80\x02}q\x00(c_codecs\nencode\nq\x01X", b"h\x01X", b"u."
 _LENGTH = struct.Struct("<I")
-_REMEMBERED = [_remembered(index) for index in range(84)]
-_STRING_IN = [slice(_LENGTH.size, -len(opcodes)) for opcodes in _REMEMBERED]
+_MEMO_OPCODES = [_memo_opcodes(index) for index in range(84)]
+_STRING_IN = [slice(_LENGTH.size, -len(opcodes)) for opcodes in _MEMO_OPCODES]
 
 
 def _loads(data: bytes, allowed: dict[tuple[str, str], Any], encoding: str) -> Any:
@@ -149,6 +150,6 @@ def _loads(data: bytes, allowed: dict[tuple[str, str], Any], encoding: str) -> A
         return _Reader(data, allowed, encoding).load()
     except UnsafePickle:
         raise
-    except Exception as error:  # A broken pickle can raise nearly anything; all of it means the same.
-        # Not its repr(): that of a UnicodeDecodeError is all of the data.
+    except Exception as error:  # A malformed pickle can raise almost any exception.
+        # repr() is avoided, because that of a UnicodeDecodeError contains all of the data.
         raise UnsafePickle(f"not a readable pickle: {type(error).__name__}: {error}") from None

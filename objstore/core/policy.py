@@ -1,6 +1,7 @@
-"""Storage policies: which ring, how many copies. The index is stored and sent; names appear only to clients.
+"""Storage policies, which select an object ring and so the number of replicas.
 
-See doc/formats/names.md. Names are compared without case; index 0 always exists.
+Servers store and exchange a policy's index, and only clients see its names. Names are case-insensitive, and index 0
+always exists. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ LEGACY_NAME = "Policy-0"
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """One [storage-policy:N] section. Only replication is served so far; others are refused where settings are read."""
+    """One [storage-policy:N] section. Only replication is supported; other types are rejected when settings are
+    read."""
 
     index: int
     name: str
@@ -29,7 +31,7 @@ class Policy:
         return (self.name, *self.aliases)
 
     def directory(self, base: str) -> str:
-        """objects -> objects, objects-1, …: the name of a directory that belongs to this policy."""
+        """Returns the name of this policy's directory: "objects" gives objects, objects-1, and so on."""
         return policy_directory(base, self.index)
 
     @property
@@ -38,10 +40,10 @@ class Policy:
 
 
 class Policies:
-    """All policies of a cluster. Immutable."""
+    """The immutable set of a cluster's policies."""
 
     def __init__(self, policies: Iterable[Policy]) -> None:
-        """Raises ValueError when two share a name or index, 0 is missing, or there is not exactly one default."""
+        """Raises ValueError if two policies share a name, index 0 is missing, or there is not exactly one default."""
         self._by_index = {policy.index: policy for policy in policies}
         self._by_name = {name.lower(): policy for policy in self for name in policy.names}
         if LEGACY_INDEX not in self._by_index:
@@ -52,14 +54,14 @@ class Policies:
         if len(self._by_index) == 1 and not defaults:
             defaults = list(self)
         if len(defaults) != 1:
-            raise ValueError(f"{len(defaults)} storage policies say default = yes: expected one")
+            raise ValueError(f"{len(defaults)} storage policies have default = yes: expected one")
         self.default = defaults[0]
         if self.default.is_deprecated:
             raise ValueError(f"storage policy {self.default.name} is both default and deprecated")
 
     @classmethod
     def single(cls) -> Policies:
-        """The policies of a cluster without [storage-policy:N] sections."""
+        """Returns the policies of a cluster without [storage-policy:N] sections."""
         return cls([Policy(LEGACY_INDEX, LEGACY_NAME, is_default=True)])
 
     def __iter__(self) -> Iterator[Policy]:
@@ -69,7 +71,7 @@ class Policies:
         return len(self._by_index)
 
     def by_index(self, index: int | str) -> Policy | None:
-        """The policy of an index as a number or as header text; None when there is none."""
+        """Returns the policy with an index, given as a number or as header text, or None if there is none."""
         try:
             return self._by_index.get(int(index))
         except ValueError:

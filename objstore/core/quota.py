@@ -1,4 +1,4 @@
-"""Quotas as they stand in metadata, a whole number of bytes or of objects, and what they leave. Pure."""
+"""Quotas, which are stored in metadata as whole numbers of bytes or objects, and the allowance that remains. Pure."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from itertools import chain, repeat
 from objstore.core.errors import BodyTooLarge
 
 EXCEEDED = "Upload exceeds quota."
-"""The start of every refusal by a quota. Swift's clients know this sentence."""
-_DIGITS_AT_MOST = 18
+"""The start of every quota error. Swift's clients recognize this sentence."""
+_DIGITS_MAX = 18
 
 
 class QuotaExceeded(BodyTooLarge):
-    """A body of unknown length has passed what a quota leaves. reason: from Room.refusal()."""
+    """A body of unknown length has exceeded the remaining quota. `reason` comes from QuotaAllowance.refusal()."""
 
     def __init__(self, limit_bytes: int, reason: str) -> None:
         super().__init__(limit_bytes)
@@ -22,33 +22,36 @@ class QuotaExceeded(BodyTooLarge):
 
 
 def is_settable(text: str) -> bool:
-    """Whether a client may set this: a whole number, or nothing, which removes the quota."""
+    """Returns whether a client may set this value: a whole number, or an empty value, which removes the quota."""
     text = text.strip()
     return not text or _is_number(text)
 
 
 def limit_of(metadata: Mapping[str, str], name: str) -> int | None:
-    """The quota under this name; None when there is none, or the stored text is not a number."""
+    """Returns the quota with this name, or None if it is absent or not a number."""
     text = metadata.get(name, "").strip()
     return int(text) if _is_number(text) else None
 
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What an upload takes, or what it frees."""
+    """The bytes and objects that an upload adds or frees."""
 
     size_bytes: int = 0
     count: int = 0
 
 
 Quotas = tuple[tuple[int | None, int], ...]
-"""(quota or None, what is used of it), of each that counts."""
+"""The (limit or None, usage) of each quota that applies."""
 
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """What quotas leave. freed: what an upload takes the place of. names: what messages call the quotas, in their
-    order."""
+    """The bytes and objects that the quotas still allow.
+
+    freed: The usage that an upload replaces.
+    names: The names of the quotas in messages, in the same order.
+    """
 
     of_bytes: Quotas = ()
     of_count: Quotas = ()
@@ -57,7 +60,7 @@ class Room:
 
     @property
     def size_bytes(self) -> int | None:
-        """Below zero where more is there already, None where there is no quota."""
+        """The remaining bytes, which are negative if usage exceeds a quota, or None if there is no quota."""
         return _left(self.of_bytes, self.freed.size_bytes)
 
     @property
@@ -73,7 +76,7 @@ class Room:
         return (size_bytes is None or usage.size_bytes <= size_bytes) and (count is None or usage.count <= count)
 
     def refusal(self, usage: Usage) -> str:
-        """The message for an upload that does not fit: each quota that it exceeds, and how much of that is used."""
+        """Returns the message for an upload that does not fit. It names each exceeded quota and its usage."""
         sentences = [EXCEEDED]
         for unit, quotas, needed, freed in (
             ("byte", self.of_bytes, usage.size_bytes, self.freed.size_bytes),
@@ -92,9 +95,9 @@ NO_QUOTA = Room()
 
 
 def _left(quotas: Quotas, freed: int) -> int | None:
-    """By the narrowest. Totals lag behind: what is freed and not counted yet makes no more room than there is."""
+    """Returns the remainder of the tightest quota. Usage totals lag, so freed usage never takes them below zero."""
     return min((quota - max(0, used - freed) for quota, used in quotas if quota is not None), default=None)
 
 
 def _is_number(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) <= _DIGITS_AT_MOST
+    return text.isascii() and text.isdigit() and len(text) <= _DIGITS_MAX

@@ -1,11 +1,11 @@
-"""The Range header: what it asks for, and what that means for a body of a known length. RFC 9110, section 14.
+"""Parses the Range header and resolves it against a body of known length (RFC 9110, section 14).
 
     parse("bytes=0-9,-5")            -> (RangeSpec(0, 9), RangeSpec(None, 5))
-    resolve(specs, 26)               -> (Span(0, 10), Span(21, 26))
+    resolve(specs, 26)               -> (ByteSpan(0, 10), ByteSpan(21, 26))
     multipart(spans, 26, "a/b", "x") -> the framing of multipart/byteranges around the spans
 
-A header that is not understood is ignored, as the RFC asks; one that asks for an abusive number of pieces is answered
-as unsatisfiable. Used by the object server for files and by the proxy for what it joins.
+A malformed header is ignored, as the RFC requires. A header with an abusive set of ranges is treated as unsatisfiable.
+The object server uses this module for files, and the proxy for the bodies that it joins.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from dataclasses import dataclass
 from itertools import combinations, pairwise
 
 MAX_RANGES = 50
-"""More pieces than this in one request are refused."""
+"""The largest number of ranges in one request."""
 MAX_OVERLAPS = 2
-"""Pairs of pieces that may overlap."""
+"""The largest number of overlapping pairs of ranges."""
 MAX_DESCENTS = 7
-"""Pieces that may start before the piece they follow; the eighth is refused."""
+"""The largest number of ranges that start before the preceding range."""
 
 _UNIT = re.compile(r"\s*bytes\s*=\s*", re.IGNORECASE | re.ASCII)
-# Possessive: a header of nothing but blanks must not be tried in every way to divide them.
+# The quantifiers are possessive, so that a header full of spaces causes no backtracking.
 _SPEC = re.compile(r"\s*+([0-9]{0,100}+)\s*+-\s*+([0-9]{0,100}+)\s*+\Z", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
 class RangeSpec:
-    """One piece as asked for: first-last (both included), first- (last None), or -count (first None)."""
+    """One requested range: first-last (both included), first- (`last` is None), or -count (`first` is None)."""
 
     first: int | None
     last: int | None
@@ -40,7 +40,7 @@ class RangeSpec:
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Bytes start to stop, stop excluded; never empty."""
+    """The bytes from `start` up to but excluding `stop`. A span is never empty."""
 
     start: int
     stop: int
@@ -50,12 +50,12 @@ class Span:
         return self.stop - self.start
 
     def content_range(self, length: int) -> str:
-        """The value of Content-Range for this piece of a body of `length` bytes."""
+        """Returns the Content-Range value for this span of a body of `length` bytes."""
         return f"bytes {self.start}-{self.stop - 1}/{length}"
 
 
 def parse(header: str | None) -> tuple[RangeSpec, ...] | None:
-    """The pieces a Range header asks for, in its order; None when there is none or it is to be ignored."""
+    """Returns the ranges of a Range header in order, or None if the header is absent or has to be ignored."""
     if not header:
         return None
     unit = _UNIT.match(header)
@@ -74,10 +74,10 @@ def parse(header: str | None) -> tuple[RangeSpec, ...] | None:
 
 
 def resolve(specs: Sequence[RangeSpec], length: int) -> tuple[Span, ...] | None:
-    """The spans to send of a body of `length` bytes, in the order asked for.
+    """Returns the spans to send from a body of `length` bytes, in the requested order.
 
-    An empty tuple means unsatisfiable: nothing asked for exists, or it is abusive. None means the whole body, without
-    Content-Range: the last bytes of an empty body, which have no position to name.
+    An empty tuple means unsatisfiable: none of the ranges exists, or the set is abusive. None means the whole body
+    without Content-Range. That is the result of a suffix range on an empty body, which has no position to report.
     """
     if len(specs) > MAX_RANGES:
         return ()
@@ -88,13 +88,13 @@ def resolve(specs: Sequence[RangeSpec], length: int) -> tuple[Span, ...] | None:
 
 
 def unsatisfied(length: int) -> str:
-    """The value of Content-Range in an answer that no span satisfied."""
+    """Returns the Content-Range value for an unsatisfiable request."""
     return f"bytes */{length}"
 
 
 @dataclass(frozen=True, slots=True)
 class Multipart:
-    """A multipart/byteranges body: each span after its head, then the tail. content_length counts all of it."""
+    """A multipart/byteranges body: each span follows its head, and the tail comes last. content_length is the total."""
 
     content_type: str
     parts: tuple[tuple[bytes, Span], ...]
@@ -103,7 +103,7 @@ class Multipart:
 
 
 def multipart(spans: Sequence[Span], length: int, content_type: str, boundary: str) -> Multipart:
-    """The framing of several spans of a body of `length` bytes; content_type is that of the whole body."""
+    """Returns the framing for several spans of a body of `length` bytes. `content_type` is that of the whole body."""
     parts = []
     for index, span in enumerate(spans):
         head = (
@@ -136,7 +136,7 @@ def _is_abusive(spans: Sequence[Span]) -> bool:
 
 
 def _overlap(one: Span, other: Span) -> bool:
-    """Whether an end of one piece lies strictly inside the other; pieces that merely repeat each other do not count."""
+    """Returns whether an end of one span is strictly inside the other. Identical spans do not count."""
     return any(
         outer.start < position < outer.stop - 1
         for outer, inner in ((one, other), (other, one))

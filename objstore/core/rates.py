@@ -1,6 +1,7 @@
-"""Rates that depend on how much a container holds: points of a table, and straight lines between them. Pure.
+"""Rate limits that depend on a container's size, interpolated linearly between the points of a table. Pure.
 
-Below the first point there is no limit; behind the last one its rate holds. Source: Swift admin guide, "Rate limiting".
+Below the first point there is no limit, and above the last point its rate applies. Source: Swift admin guide, "Rate
+limiting".
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class RateTable:
-    """points: (objects, requests a second), by objects."""
+    """A table of (objects, requests per second) points, sorted by objects."""
 
     points: tuple[tuple[int, float], ...]
 
@@ -21,7 +22,7 @@ class RateTable:
         return cls(tuple(sorted(points)))
 
     def rate(self, objects: int) -> float | None:
-        """Requests a second for a container of this size; None for no limit."""
+        """Returns the requests per second for a container of this size, or None if there is no limit."""
         index = bisect_right(self.points, (objects, float("inf")))
         if index == 0:
             return None
@@ -33,10 +34,13 @@ class RateTable:
 
 
 def wait_ms(running_ms: int, now_ms: int, cost_ms: int, slack_ms: int) -> int | None:
-    """How long a request waits for its turn. running_ms: the counter after this request's cost was added, the time at
-    which its turn ends. None: the counter lies more than the slack behind the clock and begins anew now.
+    """Returns how long a request has to wait for its slot.
 
-    A client that was quiet may so spend up to the slack at once, and never more."""
+    running_ms: The counter after this request's cost was added, which is the time at which its slot ends.
+
+    Returns None if the counter is more than the slack behind the clock, and has to be reset to the current time. An
+    idle client can therefore burst by up to the slack, and never by more.
+    """
     if now_ms - running_ms > slack_ms:
         return None
     return max(0, running_ms - now_ms - cost_ms)

@@ -1,7 +1,7 @@
-"""Text as people save it: configuration files, lists and other input that somebody may have written in an editor.
+"""Decodes text files that users write in an editor, such as configuration files and lists.
 
-Windows editors and spreadsheets put a byte-order mark in front, which is taken away. They also write UTF-16 and legacy
-code pages: the error says so, because to guess would be to read something else than what was written.
+Windows editors and spreadsheets add a byte order mark, which is removed. They may also write UTF-16 or a legacy code
+page. That is reported as an error, because a guess at the encoding could silently change the content.
 """
 
 from __future__ import annotations
@@ -12,7 +12,10 @@ _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 class NotThisText(ValueError):
-    """Bytes in another encoding than expected; the text says in which, or where it shows. line: from 1."""
+    """The bytes are not in the expected encoding. The message names their encoding or the first invalid byte.
+
+    line: The line of the error, starting at 1.
+    """
 
     def __init__(self, reason: str, line: int = 1) -> None:
         super().__init__(reason)
@@ -20,15 +23,15 @@ class NotThisText(ValueError):
 
 
 def without_mark(data: bytes) -> bytes:
-    """data, which is the beginning of a text at least, without its byte-order mark. Raises NotThisText for UTF-16."""
-    # Its first character is ASCII in what we read, and so half of it zero, where there is no mark.
+    """Removes the byte order mark from a text, or from its beginning. Raises TextEncodingError for UTF-16."""
+    # The files that we read begin with an ASCII character, so UTF-16 without a mark has a zero in its first two bytes.
     if data.startswith(_UTF16) or b"\0" in data[:2]:
         raise NotThisText("it is UTF-16; save it as UTF-8")
     return data.removeprefix(codecs.BOM_UTF8)
 
 
 def decoded(data: bytes, encoding: str = "utf-8") -> str:
-    """The whole of a text, its lines ended by \\n whatever ended them before. Raises NotThisText."""
+    """Decodes a whole text, and converts all line endings to line feeds. Raises TextEncodingError."""
     plain = without_mark(data)
     try:
         text = plain.decode(encoding)

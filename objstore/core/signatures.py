@@ -1,10 +1,10 @@
-"""Signatures that stand in a URL or a form: how they are written, made and compared. Pure.
+"""Parses, creates and verifies the signatures of temporary URLs and forms. Pure.
 
     <hex digits>                40 for SHA-1, 64 for SHA-256, 128 for SHA-512
-    <algorithm>:<base64>        sha1, sha256 or sha512; either alphabet, padding may be missing
+    <algorithm>:<base64>        sha1, sha256 or sha512; either alphabet, and padding is optional
 
-Keys belong to an account or a container, two of each, so that one can be replaced while the other still counts.
-Source: Swift API guide, "Temporary URL middleware".
+An account and a container each have two keys, so that one can be rotated while the other remains valid. Source: Swift
+API guide, "Temporary URL middleware".
 """
 
 from __future__ import annotations
@@ -19,20 +19,20 @@ DIGEST_BYTES = {"sha1": 20, "sha256": 32, "sha512": 64}
 DEPRECATED = frozenset({"sha1"})
 _BY_LENGTH = {2 * size: name for name, size in DIGEST_BYTES.items()}
 _KEY_NAMES = ("temp-url-key", "temp-url-key-2")
-_TEXT_AT_MOST = 256
+_TEXT_MAX = 256
 
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A digest and the name of the hash under its HMAC."""
+    """An HMAC digest and the name of its hash algorithm."""
 
     algorithm: str
     digest: bytes
 
     @classmethod
     def parse(cls, text: str) -> Signature | None:
-        """The signature in a text; None when the text is not one."""
-        if len(text) > _TEXT_AT_MOST or not text.isascii():
+        """Parses a signature. Returns None if the text is not a valid signature."""
+        if len(text) > _TEXT_MAX or not text.isascii():
             return None
         algorithm, colon, encoded = text.partition(":")
         try:
@@ -46,18 +46,18 @@ class Signature:
 
     @classmethod
     def of(cls, message: bytes, key: bytes, algorithm: str) -> Signature:
-        """algorithm: one of DIGEST_BYTES."""
+        """Signs a message. `algorithm` is a key of DIGEST_BYTES."""
         return cls(algorithm, hmac.digest(key, message, algorithm))
 
     @property
     def text(self) -> str:
-        """Hex digits; for SHA-512 base64, because not every cluster takes so many digits."""
+        """The signature in hex digits, or in base64 for SHA-512, because not every cluster accepts 128 digits."""
         if self.algorithm == "sha512":
             return f"{self.algorithm}:{base64.urlsafe_b64encode(self.digest).decode()}"
         return self.digest.hex()
 
     def is_of(self, messages: Iterable[bytes], keys: Iterable[bytes]) -> bool:
-        """Whether any key signed any message. Every pair is tried, so that the time tells nothing (CVE-2014-0006)."""
+        """Returns whether any key signed any message. All pairs are tried, so timing leaks nothing (CVE-2014-0006)."""
         keys = list(keys)
         found = [
             hmac.compare_digest(hmac.digest(key, message, self.algorithm), self.digest)
@@ -68,12 +68,15 @@ class Signature:
 
 
 def signing_keys(metadata: Mapping[str, str]) -> Sequence[bytes]:
-    """The keys in an account's or container's metadata (names lower case, without prefix; values WSGI strings)."""
+    """Returns the signing keys in the metadata of an account or a container.
+
+    metadata: WSGI strings by lower-case name, without the prefix.
+    """
     return [metadata[name].encode("latin-1") for name in _KEY_NAMES if metadata.get(name)]
 
 
 def allowed_digests(wanted: Collection[str]) -> dict[str, list[str]]:
-    """The value of a filter's allowed_digests in /info."""
+    """Returns the entries that /info publishes for a filter's allowed_digests."""
     return {
         "allowed_digests": sorted(wanted),
         "deprecated_digests": sorted(DEPRECATED & set(wanted)),

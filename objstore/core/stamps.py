@@ -1,10 +1,10 @@
-"""Stamps: STAMP_BYTES that mean nothing but whether a copy of something is as it was when somebody looked last."""
+"""Change tokens: opaque values of TOKEN_BYTES bytes that show whether a replica has changed since the last check."""
 
 from __future__ import annotations
 
 STAMP_BYTES = 16
 UNSETTLED = bytes(STAMP_BYTES)
-"""Of what has changed just now, or cannot be told. It is never the same as anything, not even as itself."""
+"""The token of data that has just changed, or whose state is unknown. is_same() never matches it, even with itself."""
 
 
 def is_same(stamp: bytes, before: bytes) -> bool:

@@ -1,13 +1,13 @@
-"""Container sync: which clusters know each other, what a container may be synced to, and how a request is signed. Pure.
+"""The realms of container sync: which clusters trust each other, valid sync targets, and request signatures. Pure.
 
-    //realm/cluster/account/container       a cluster of a realm that both sides have a key of
-    http[s]://host/v1/account/container     an address, to hosts that the container servers allow
+    //realm/cluster/account/container       a cluster in a realm whose key both sides have
+    http[s]://host/v1/account/container     a URL, for hosts that the container servers allow
 
     X-Container-Sync-Auth: realm nonce signature
     signature = hex HMAC-SHA1(realm's key, METHOD LF path LF X-Timestamp LF nonce LF container's key)
 
-Names of realms and clusters have no case. See doc/formats/servers.md. Source: Swift admin guide, "Container to
-container synchronization".
+The names of realms and clusters are case-insensitive. See doc/formats/servers.md. Source: Swift admin guide, "Container
+to container synchronization".
 """
 
 from __future__ import annotations
@@ -25,14 +25,18 @@ _VERSIONS = ("v1", "v1.0")
 
 @dataclass(frozen=True, slots=True)
 class Realm:
-    """keys: the first signs, all are accepted. clusters: upper-case name to URL, with /v1 and a slash at the end."""
+    """A set of clusters that share keys.
+
+    keys: The first key signs, and all keys are accepted.
+    clusters: Maps each cluster's upper-case name to its URL, which ends with /v1/.
+    """
 
     name: str
     keys: tuple[str, ...]
     clusters: Mapping[str, str]
 
     def is_signed(self, auth: SyncAuth, message: SignedMessage, user_key: str) -> bool:
-        """Whether one of the realm's keys made this signature. Takes the same time for any answer."""
+        """Returns whether one of the realm's keys made this signature. The time does not depend on the result."""
         found = [
             hmac.compare_digest(auth.signature, signature(key, message, auth.nonce, user_key)) for key in self.keys
         ]
@@ -41,7 +45,11 @@ class Realm:
 
 @dataclass(frozen=True, slots=True)
 class SignedMessage:
-    """path: with /v1, percent-encoded as in a request line. timestamp: X-Timestamp as it was sent."""
+    """The signed parts of a request.
+
+    path: The path including /v1, percent-encoded as in the request line.
+    timestamp: X-Timestamp as it was sent.
+    """
 
     method: str
     path: str
@@ -50,7 +58,7 @@ class SignedMessage:
 
 @dataclass(frozen=True, slots=True)
 class SyncAuth:
-    """X-Container-Sync-Auth, parsed."""
+    """A parsed X-Container-Sync-Auth header."""
 
     realm: str
     nonce: str
@@ -58,14 +66,14 @@ class SyncAuth:
 
     @classmethod
     def parse(cls, text: str) -> SyncAuth | None:
-        """None when it does not consist of three words."""
+        """Parses the header. Returns None unless it consists of three ASCII words."""
         words = text.split()
         return cls(words[0].upper(), words[1], words[2]) if len(words) == 3 and text.isascii() else None
 
 
 @dataclass(frozen=True, slots=True)
 class Realms:
-    """By upper-case name. current: the cluster that this one is, (realm, cluster)."""
+    """All realms by upper-case name. `current` is the (realm, cluster) of this cluster."""
 
     realms: Mapping[str, Realm] = field(default_factory=dict)
     current: tuple[str, str] | None = None
@@ -74,7 +82,7 @@ class Realms:
         return self.realms.get(name.upper())
 
     def address(self, value: str, allowed_hosts: Collection[str]) -> str:
-        """The URL of the container that X-Container-Sync-To means; '' for an empty one. Raises BadRequest."""
+        """Returns the URL of the container in X-Container-Sync-To, or '' for an empty value. Raises BadRequest."""
         value = value.strip()
         if not value:
             return ""
@@ -89,7 +97,7 @@ class Realms:
             raise BadRequest(f"X-Container-Sync-To: expected //realm/cluster/account/container or a URL, got {value!r}")
         version, _, rest = parts.path.strip("/").partition("/")
         names = rest.split("/")
-        # Not just any path: what a user names here is asked with PUT and DELETE, from inside the operator's network.
+        # The path is restricted, because PUT and DELETE requests are sent to it from inside the operator's network.
         if (
             version not in _VERSIONS
             or len(names) != 2
@@ -116,7 +124,7 @@ class Realms:
 
 
 def _is_name(text: str) -> bool:
-    """Whether a piece of a path names one thing: percent-encoded slashes and dots would make another path of it."""
+    """Returns whether a path segment is one name. Dot segments and encoded slashes would change the path."""
     name = unquote(text, encoding="latin-1")
     return name not in ("", ".", "..") and not set(name) & set("/?#\0")
 

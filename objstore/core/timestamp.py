@@ -1,15 +1,15 @@
-"""Timestamps: the order of everything.
+"""Timestamps, which order all writes.
 
-Every PUT, POST and DELETE carries one timestamp, and the newest wins on every copy. A Timestamp is a count of 10 µs
-ticks plus an opaque 64-bit offset that breaks ties between writes derived from one another.
+Every PUT, POST and DELETE carries one timestamp, and the newest wins on every replica. A Timestamp is a count of 10 µs
+ticks, plus an opaque 64-bit offset that breaks ties between writes that are derived from one another.
 
     normal    1402464677.04188                     seconds, 5 decimals, zero-padded to 16 characters
-    internal  1402464677.04188_00000000000000a2    normal, and the offset as 16 hex digits when it is not zero
-    short     1402464677.04188_a2                  as internal, the offset unpadded
+    internal  1402464677.04188_00000000000000a2    normal, and the offset as 16 hex digits if it is not zero
+    short     1402464677.04188_a2                  like internal, but the offset is not padded
 
-Internal forms sort as text exactly as the values sort in time; file names and database columns rely on that.
-Several timestamps of one row (data, content type, metadata) are written as one text; see encode(). Source: formats
-section 3. Offsets are kept verbatim everywhere.
+Internal forms sort as text exactly as their values sort in time. File names and database columns rely on that. The
+three timestamps of one row (data, content type, metadata) are written as one text; see encode(). Offsets are preserved
+everywhere. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct",
 
 
 class InvalidTimestamp(ValueError):
-    """A text or number that is not a timestamp. `value` is what was given."""
+    """A text or number is not a valid timestamp. `value` is the rejected input."""
 
     def __init__(self, value: object) -> None:
         super().__init__(f"{value!r} is not a timestamp: expected seconds since 1970 from 0 to 9999999999.99999")
@@ -48,7 +48,7 @@ class Timestamp:
     _normal: str | None
 
     def __init__(self, ticks: int, offset: int = 0) -> None:
-        """ticks: 0 to MAX_TICKS; offset: 0 to MAX_OFFSET. Raises InvalidTimestamp outside."""
+        """Raises InvalidTimestamp unless `ticks` is within 0 to MAX_TICKS and `offset` within 0 to MAX_OFFSET."""
         if not (0 <= ticks <= MAX_TICKS and 0 <= offset <= MAX_OFFSET):
             raise InvalidTimestamp((ticks, offset))
         self.ticks = ticks
@@ -57,7 +57,7 @@ class Timestamp:
 
     @classmethod
     def from_seconds(cls, seconds: float, offset: int = 0) -> Timestamp:
-        """The timestamp of a clock reading, rounded to the nearest tick."""
+        """Returns the timestamp of a clock reading, rounded to the nearest tick."""
         try:
             return cls(round(seconds * TICKS_PER_SECOND), offset)
         except (ValueError, OverflowError):
@@ -65,7 +65,7 @@ class Timestamp:
 
     @classmethod
     def parse(cls, text: str) -> Timestamp:
-        """The timestamp of a normal, internal or short text. Raises InvalidTimestamp."""
+        """Parses the normal, internal or short form. Raises InvalidTimestamp."""
         seconds, underscore, offset_text = text.partition("_")
         offset = 0
         if underscore:
@@ -84,7 +84,7 @@ class Timestamp:
 
     @property
     def normal(self) -> str:
-        """Sixteen characters: seconds and five decimals."""
+        """The seconds with five decimals, in sixteen characters."""
         if self._normal is None:
             whole, fraction = divmod(self.ticks, TICKS_PER_SECOND)
             self._normal = f"{whole:010d}.{fraction:05d}"
@@ -92,29 +92,29 @@ class Timestamp:
 
     @property
     def internal(self) -> str:
-        """The form of file names, database columns and headers between servers."""
+        """The form that file names, database columns and headers between servers use."""
         normal = self._normal or self.normal
         return f"{normal}_{self.offset:016x}" if self.offset else normal
 
     @property
     def short(self) -> str:
-        """As internal, but with the offset unpadded."""
+        """The internal form without padding in the offset."""
         normal = self._normal or self.normal
         return f"{normal}_{self.offset:x}" if self.offset else normal
 
     @property
     def seconds(self) -> float:
-        """The time as a float, for arithmetic with clock readings only; never for comparing or storing."""
+        """The time as a float, only for arithmetic with clock readings. Never compare or store this value."""
         return self.ticks / TICKS_PER_SECOND
 
     @property
     def ceil_seconds(self) -> int:
-        """Whole seconds, rounded up: what Last-Modified says."""
+        """The time rounded up to whole seconds, as in Last-Modified."""
         return -(-self.ticks // TICKS_PER_SECOND)
 
     @property
     def isoformat(self) -> str:
-        """YYYY-MM-DDTHH:MM:SS.ffffff in UTC without a zone: last_modified of listings."""
+        """The time as YYYY-MM-DDTHH:MM:SS.ffffff in UTC without a zone, as in the last_modified of listings."""
         return (_EPOCH + timedelta(microseconds=self.ticks * 10)).isoformat(timespec="microseconds")
 
     @property
@@ -123,7 +123,7 @@ class Timestamp:
         return http_date(self.ceil_seconds)
 
     def inverted(self) -> Timestamp:
-        """The timestamp whose text sorts the other way round: names of object versions, newest first."""
+        """Returns a timestamp whose text sorts in reverse order, so that object versions are listed newest first."""
         if self.offset:
             return Timestamp(_INVERSION - self.ticks - 1, (1 << 64) - self.offset)
         return Timestamp(_INVERSION - self.ticks)
@@ -136,7 +136,7 @@ class Timestamp:
             return NotImplemented
         return self.ticks == other.ticks and self.offset == other.offset
 
-    # All four: functools.total_ordering makes the last three cost as much as three calls each.
+    # All four are written out, because functools.total_ordering would make three of them three times as slow.
 
     def __lt__(self, other: Timestamp) -> bool:
         return self.ticks < other.ticks or (self.ticks == other.ticks and self.offset < other.offset)
@@ -161,9 +161,9 @@ ZERO = Timestamp(0)
 
 
 def encode(data: Timestamp, content_type: Timestamp, meta: Timestamp) -> str:
-    """The three timestamps of a container row as one text: short(data), then signed hex differences in ticks.
+    """Encodes the three timestamps of an object's row: the short form of `data`, then signed hex differences in ticks.
 
-    When all three are equal only the first is written. Offsets of the last two are lost unless a difference is zero.
+    If all three are equal, only the first is written. The offsets of the last two are lost unless a difference is zero.
     """
     to_type, to_meta = content_type.ticks - data.ticks, meta.ticks - content_type.ticks
     if not to_type and not to_meta:
@@ -172,7 +172,10 @@ def encode(data: Timestamp, content_type: Timestamp, meta: Timestamp) -> str:
 
 
 def decode(text: str) -> tuple[Timestamp, Timestamp, Timestamp]:
-    """(data, content type, meta) of encode(); an absent or zero difference repeats the one before, offset included."""
+    """Decodes the text of encode() into (data, content type, metadata).
+
+    An absent or zero difference repeats the previous timestamp, including its offset.
+    """
     matched = _ENCODED.match(text)
     if matched is None:
         raise InvalidTimestamp(text)
@@ -182,14 +185,18 @@ def decode(text: str) -> tuple[Timestamp, Timestamp, Timestamp]:
 
 
 def encode_meta_name(meta: Timestamp, content_type: Timestamp | None) -> str:
-    """The stem of a .meta file: internal(meta), or short(meta) and the difference to its content type, zero too."""
+    """Returns the stem of a .meta file.
+
+    This is the internal form of `meta`, or its short form followed by the difference to the content type's timestamp,
+    even if that is zero.
+    """
     if content_type is None:
         return meta.internal
     return f"{meta.short}{content_type.ticks - meta.ticks:+x}"
 
 
 def decode_meta_name(stem: str) -> tuple[Timestamp, Timestamp | None]:
-    """(meta, content type or None) of a .meta file's stem."""
+    """Decodes the stem of a .meta file into (metadata, content type or None)."""
     matched = _ENCODED.match(stem)
     if matched is None or matched[3] is not None:
         raise InvalidTimestamp(stem)
@@ -199,7 +206,7 @@ def decode_meta_name(stem: str) -> tuple[Timestamp, Timestamp | None]:
 
 @lru_cache(maxsize=4096)
 def http_date(seconds: int) -> str:
-    """An HTTP date of whole seconds since 1970. Objects that are read often keep theirs."""
+    """Formats whole seconds since 1970 as an HTTP date. The cache serves objects that are read often."""
     t = gmtime(seconds)
     return f"{_DAYS[t[6]]}, {t[2]:02d} {_MONTHS[t[1] - 1]} {t[0]:04d} {t[3]:02d}:{t[4]:02d}:{t[5]:02d} GMT"
 

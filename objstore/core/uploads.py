@@ -1,17 +1,16 @@
-"""Names of S3's multipart uploads. Pure. See doc/formats/objects.md.
+r"""The names under which S3 multipart uploads are stored. Pure. See doc/formats/objects.md.
 
-What a bucket's uploads consist of lies in a hidden container of its account:
+A bucket's uploads are stored in a hidden container of its account:
 
-    container b                         \\0uploads\\0b
-    upload u of key k, begun            \\0open\\0k\\0u
-    the same, once it is an object      \\0done\\0k\\0u
-    its 7th part                        \\0part\\0u\\000007
-    a manifest of its parts from the    \\0part\\0u\\0m00129
-    129th on, within that of the object
-    a part of it was replaced           \\0part\\0u\\0again
-    one of parts 700 to 799 was         \\0part\\0u\\0again007
+    the hidden container of bucket b               \0uploads\0b
+    upload u of key k, in progress                 \0open\0k\0u
+    the same upload, once it is an object          \0done\0k\0u
+    its 7th part                                   \0part\0u\000007
+    a nested manifest that starts at part 129      \0part\0u\0m00129
+    marker: a part was replaced                    \0part\0u\0again
+    marker: one of parts 700 to 799 was replaced   \0part\0u\0again007
 
-An id begins with its time, so that uploads of a key are listed in the order in which they began.
+An upload's id begins with its start time, so the uploads of a key are listed in the order in which they began.
 """
 
 from __future__ import annotations
@@ -24,18 +23,18 @@ from objstore.core.timestamp import Timestamp
 
 PART_NUMBER_MAX = 10_000
 UPLOAD_ID = "x-object-sysmeta-s3api-upload-id"
-"""On an object: the upload that made it, whose parts it needs."""
+"""Stored on an object: the id of the upload that created it, and whose parts it needs."""
 S3_ETAG = "x-object-sysmeta-s3api-etag"
 BUCKET_FLAG = "objstore-uploads"
-"""System metadata of a container that has, or had, uploads."""
+"""The system metadata that marks a container that has, or had, uploads."""
 PARTS = "x-object-sysmeta-objstore-parts"
-"""On an object whose parts are joined by manifests within its own: `<parts>/<parts of each such manifest>`."""
+"""Stored on an object with nested manifests: `<parts>/<parts in each nested manifest>`."""
 MARKS_HUNDREDS = "x-object-sysmeta-objstore-marks-hundreds"
-"""On the mark of an upload of which a part was replaced: each hundred with such a part has a mark of its own."""
+"""Stored on an upload's marker of replaced parts: each hundred with a replaced part has a marker of its own."""
 KEY = "x-object-sysmeta-objstore-key"
-"""On a part: the key of its upload, percent-encoded."""
+"""Stored on a part: the percent-encoded key of its upload."""
 AFTER_IDS = "g"
-"""Sorts behind every id and every number."""
+"""Sorts after every upload id and every part number."""
 _HIDDEN = f"{RESERVED}uploads{RESERVED}"
 _SWIFTS = "+segments"
 PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
@@ -56,17 +55,17 @@ def hidden_container(bucket: str) -> str:
 
 
 def bucket_of(container: str) -> str | None:
-    """The bucket whose uploads lie in a container; None for any other container."""
+    """Returns the bucket whose uploads a hidden container holds, or None for any other container."""
     return container.removeprefix(_HIDDEN) if container.startswith(_HIDDEN) else None
 
 
 def is_behind_a_bucket(path: str) -> bool:
-    """Whether a path (text or a WSGI string) leads to what belongs to an upload."""
+    """Returns whether a path, as text or as a WSGI string, refers to the hidden container of a bucket's uploads."""
     return f"/{_HIDDEN}" in path
 
 
 def new_id(at: Timestamp, random: bytes) -> str:
-    """random: eight bytes."""
+    """Returns the id of a new upload. `random` is eight random bytes."""
     return f"{at.ticks:016x}{random.hex()}"
 
 
@@ -75,7 +74,7 @@ def is_id(text: str) -> bool:
 
 
 def began(upload: str) -> Timestamp:
-    """When an upload of this id began."""
+    """Returns the time at which the upload with this id began."""
     return Timestamp(int(upload[:16], 16))
 
 
@@ -84,7 +83,7 @@ def upload_name(state: State, key: str, upload: str) -> str:
 
 
 def parse_upload(name: str) -> tuple[State, str, str] | None:
-    """(state, key, id) of the name of an upload; None for any other."""
+    """Parses the name of an upload into (state, key, id). Returns None for any other name."""
     for state in State:
         if name.startswith(state.prefix):
             key, separator, upload = name[len(state.prefix) :].rpartition(RESERVED)
@@ -101,18 +100,23 @@ def part_name(upload: str, number: int) -> str:
 
 
 def manifest_name(upload: str, first: int) -> str:
-    """first: which of the object's parts the manifest begins with, from 1."""
+    """Returns the name of a nested manifest. `first` is the position of its first part in the object, from 1."""
     return f"{parts_prefix(upload)}{_MANIFEST}{first:05d}"
 
 
 def again_name(upload: str, hundred: int | None = None) -> str:
-    """Of the empty object that says that a part of the upload may have been replaced. hundred: that one of parts
-    100 * hundred to 100 * hundred + 99 may."""
+    """Returns the name of the empty object which records that a part of the upload may have been replaced.
+
+    hundred: Selects the marker for the parts from 100 * hundred to 100 * hundred + 99.
+    """
     return f"{parts_prefix(upload)}again{'' if hundred is None else f'{hundred:03d}'}"
 
 
 def swifts_container(bucket: str) -> str:
-    """Where Swift's own S3 API keeps the uploads of a bucket: `k/u` for one of key k, `k/u/7` for its 7th part."""
+    """Returns the container in which Swift's own S3 API stores a bucket's uploads.
+
+    There, `k/u` is upload u of key k, and `k/u/7` is its 7th part.
+    """
     return f"{bucket}{_SWIFTS}"
 
 
@@ -125,5 +129,5 @@ def swifts_prefix(key: str, upload: str) -> str:
 
 
 def upload_of_part(name: str) -> str | None:
-    """The id in the name of a part, or of a manifest of parts; None for any other name."""
+    """Returns the upload id in the name of a part or a nested manifest, or None for any other name."""
     return name[len(PARTS_PREFIX) :].partition(RESERVED)[0] if name.startswith(PARTS_PREFIX) else None

@@ -1,6 +1,7 @@
-"""Account databases: what an account is, its containers, its life. The broker of the account server and daemons.
+"""The broker of account databases, used by the account server and the account daemons.
 
-See doc/formats/databases.md.
+An account database holds the account's metadata, its timestamps and one row for each container. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ _LIST = "SELECT name, object_count, bytes_used, put_timestamp, storage_policy_in
 
 
 class AccountInfo(NamedTuple):
-    """The row of account_stat. Timestamps as stored."""
+    """The single row of the account_stat table. Timestamps are in their stored text form."""
 
     account: str
     created_at: str
@@ -60,7 +61,7 @@ class AccountInfo(NamedTuple):
 
     @property
     def is_marked_deleted(self) -> bool:
-        """An explicit DELETE; the reaper's work."""
+        """Whether a client has deleted the account, so that the reaper has to empty it."""
         return self.status == DELETED
 
     @property
@@ -82,7 +83,7 @@ class PolicyUsage:
 
 @dataclass(frozen=True, slots=True)
 class AccountState:
-    """One consistent view for a HEAD. total: the usage of all policies."""
+    """A consistent view of an account, for the response to a HEAD. `total` is the usage of all policies together."""
 
     info: AccountInfo
     policies: Mapping[int, PolicyUsage]
@@ -90,7 +91,7 @@ class AccountState:
 
 
 class AccountBroker:
-    """One account's database."""
+    """The operations on one account's database."""
 
     __slots__ = ("database",)
 
@@ -104,34 +105,40 @@ class AccountBroker:
     def create(
         self, account: str, put_timestamp: Timestamp, now: Timestamp, items: meta.Metadata | None = None
     ) -> bool:
-        """Make the database; False when it is there already."""
+        """Creates the database. Returns False if it already exists."""
         new_id = f"{uuid.uuid4()}-{self.database.location.device}"
         return self.database.create(
             lambda connection: initialize(connection, account, put_timestamp, now, new_id, items or {})
         )
 
     def info(self, *, fresh: bool = True) -> AccountInfo:
-        """Raises NotFound when there is no database."""
+        """Returns the account's stat row. Raises NotFound if there is no database."""
         return self.database.read(read_info, fresh=fresh)
 
     def state(self, *, for_clients: bool = False) -> AccountState:
-        """for_clients: with the usage that hidden_containers.py describes."""
+        """Returns the state of the account. With `for_clients`, usage is counted as hidden_containers.py describes."""
         return self.database.read(lambda connection: self._read_state(connection, for_clients))
 
     def page(self, selection: Selection, *, for_clients: bool = False) -> tuple[AccountState, list[Row | str]]:
-        """A HEAD and a page of (name, object count, bytes, put timestamp, policy) or subdirectories."""
+        """Returns the state of the account and one page of its listing.
+
+        Each item of the page is a subdirectory or a tuple (name, object count, bytes, put timestamp, policy).
+        """
 
         def read(connection: sqlite3.Connection) -> tuple[AccountState, list[Row | str]]:
             state, page = self._read_state(connection, for_clients), walk(connection, _LIST, "", (), selection)
-            # Where hidden containers are listed, their bytes are in their own rows.
+            # If the listing includes hidden containers, their bytes appear in their own rows.
             adds_bytes = for_clients and not selection.allow_reserved
             return state, hidden_containers.with_hidden_bytes(connection, page) if adds_bytes else page
 
         return self.database.read(read)
 
     def put(self, timestamp: Timestamp, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountInfo:
-        """An account PUT on a database that exists: newer put timestamp, metadata. The info from before, so that the
-        caller sees whether it was deleted. One that is marked deleted, or was deleted later, stays as it is."""
+        """Applies an account PUT to an existing database: raises the put timestamp and merges the metadata.
+
+        Returns the stat row from before the change, so that the caller can see whether the account was deleted. An
+        account that is marked deleted, or that was deleted at or after `timestamp`, is not changed.
+        """
 
         def change(connection: sqlite3.Connection) -> AccountInfo:
             before = read_info(connection)
@@ -146,7 +153,7 @@ class AccountBroker:
         return self.database.write(change)
 
     def post(self, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountInfo:
-        """Change metadata; the info from before. A deleted account stays as it is."""
+        """Merges metadata and returns the stat row from before the change. A deleted account is not changed."""
 
         def change(connection: sqlite3.Connection) -> AccountInfo:
             before = read_info(connection)
@@ -157,7 +164,10 @@ class AccountBroker:
         return self.database.write(change)
 
     def delete(self, timestamp: Timestamp) -> AccountInfo:
-        """Mark deleted, whatever it holds (the reaper empties it); the info from before."""
+        """Marks the account deleted and returns the stat row from before the change.
+
+        The account may still have containers, which the reaper removes later.
+        """
 
         def change(connection: sqlite3.Connection) -> AccountInfo:
             before = read_info(connection)
@@ -176,7 +186,7 @@ class AccountBroker:
         return self.database.write(change)
 
     def report(self, row: ContainerRow) -> None:
-        """What a container says of itself. Returns when it is durable. Raises NotFound."""
+        """Stores a container's report about itself, and returns when the row is durable. Raises NotFound."""
         self.database.append([pending.container_record(row)])
 
     def _read_state(self, connection: sqlite3.Connection, for_clients: bool) -> AccountState:
@@ -202,7 +212,7 @@ def initialize(
     new_id: str,
     items: meta.Metadata,
 ) -> None:
-    """Tables and the stat row of a new account."""
+    """Creates the tables and the stat row of a new account."""
     schema_account.create_tables(connection)
     text = meta.text_of(items) if items else ""
     connection.execute(
@@ -213,7 +223,7 @@ def initialize(
 
 
 def read_info(connection: sqlite3.Connection) -> AccountInfo:
-    """Raises MissingStat."""
+    """Returns the stat row. Raises MissingStat."""
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
@@ -230,7 +240,7 @@ def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:
 
 
 def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
-    """Set a timestamp column to the newer of what it holds and this."""
+    """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
     assert column in ("put_timestamp", "delete_timestamp")
     connection.execute(
         f"UPDATE account_stat SET {column} = ? WHERE {column} < ?", (timestamp.internal, timestamp.internal)
@@ -243,7 +253,7 @@ def update_metadata(
     items: meta.Metadata,
     check: Callable[[meta.Metadata], None] = lambda metadata: None,
 ) -> None:
-    """Merge items in; check sees what would be stored and may refuse it."""
+    """Merges items into the metadata. `check` receives the merged metadata and may raise to reject it."""
     if not items:
         return
     result = meta.merged(meta.parse(info.metadata), items)

@@ -1,11 +1,12 @@
-"""Natural group commit: rows that arrive for one database while a write is on its way share the next write.
+"""Group commit: rows that arrive for one database while a write is in progress share the next write.
 
-Who finds a quiet database writes, in its own green thread, after one turn of the hub: whatever rows that turn brought
-go along, with one fdatasync. Those who come during the write wait; when it is done the first of them writes the rows of
-all and wakes the others. Under load the groups grow by themselves; a lone row waits for nothing but that turn.
+A caller that finds the database idle becomes the leader. It yields to the event loop once, and then writes its own rows
+and all that arrived meanwhile, in its own green thread and with one fdatasync. Callers that arrive during the write
+wait. When the write ends, the first of them becomes the next leader, writes the rows of all and wakes the others.
+Groups therefore grow with the load, and a single row waits for only one iteration of the event loop.
 
-A writer that is killed takes nobody with it: its group is written by the next in line. Rows may then stand twice in the
-file, which changes nothing.
+If a leader is killed, the next caller in the queue writes its group. Rows may then appear twice in the file, which is
+harmless.
 """
 
 from __future__ import annotations
@@ -18,74 +19,81 @@ from objstore.runtime.green import Future, sleep
 Key = TypeVar("Key")
 
 BATCH_RECORDS_MAX = 1000
-"""Records of one write; more wait for the next, so that one write never holds the lock for long."""
+"""The largest number of records in one write. Further records wait for the next write, so the lock is held briefly."""
 
 
 class AppendGroups(Generic[Key]):
-    """write(key, records) makes records durable; it raises for all of them together."""
+    """The group commit queues of a process, one for each key.
+
+    write(key, records) makes records durable. If it raises, the whole group fails.
+    """
 
     def __init__(self, write: Callable[[Key, Sequence[bytes]], None]) -> None:
         self._write = write
-        self._lines: dict[Key, list[_Waiting]] = {}
+        self._queues: dict[Key, list[_Waiter]] = {}
 
     def append(self, key: Key, records: Sequence[bytes]) -> None:
-        """Return when the records are durable; raise what write() raised."""
-        line = self._lines.get(key)
-        if line is None:
-            line = self._lines[key] = []
+        """Returns when the records are durable. Raises the exception of write()."""
+        queue = self._queues.get(key)
+        if queue is None:
+            queue = self._queues[key] = []
             try:
                 sleep(0)
             except BaseException:
-                self._hand_over(key, line)
+                self._hand_over(key, queue)
                 raise
-            self._lead(key, line, records, _taken(line, BATCH_RECORDS_MAX - len(records)))
+            self._lead(key, queue, records, _take_batch(queue, BATCH_RECORDS_MAX - len(records)))
             return
-        mine = _Waiting(records)
-        line.append(mine)
+        waiter = _Waiter(records)
+        queue.append(waiter)
         try:
-            mine.outcome.wait()
+            waiter.outcome.wait()
         except BaseException:
-            self._leave(key, line, mine)
+            self._leave(key, queue, waiter)
             raise
-        if mine.leads:
-            self._lead(key, line, records, _taken(line, BATCH_RECORDS_MAX - len(records)))
+        if waiter.leads:
+            self._lead(key, queue, records, _take_batch(queue, BATCH_RECORDS_MAX - len(records)))
 
-    def _lead(self, key: Key, line: list[_Waiting], records: Sequence[bytes], others: list[_Waiting]) -> None:
-        """Write for oneself and others, then have the next in line go on."""
+    def _lead(self, key: Key, queue: list[_Waiter], records: Sequence[bytes], others: list[_Waiter]) -> None:
+        """Writes the leader's records together with those of `others`, and then wakes the next leader."""
         try:
             self._write(key, [*records, *(record for each in others for record in each.records)] if others else records)
-        except Exception as error:  # Every writer of the group hears of it; the next group may fare better.
+        except Exception as error:  # The whole group receives the error. The next group may succeed.
             for each in others:
                 each.outcome.fail(error)
             raise
         except BaseException:
-            line[:0] = [each for each in others if not each.is_gone]
+            queue[:0] = [each for each in others if not each.is_gone]
             raise
         else:
             for each in others:
                 each.outcome.set()
         finally:
-            self._hand_over(key, line)
+            self._hand_over(key, queue)
 
-    def _hand_over(self, key: Key, line: list[_Waiting]) -> None:
-        if line:
-            first = line.pop(0)
+    def _hand_over(self, key: Key, queue: list[_Waiter]) -> None:
+        if queue:
+            first = queue.pop(0)
             first.leads = True
             first.outcome.set()
         else:
-            del self._lines[key]
+            del self._queues[key]
 
-    def _leave(self, key: Key, line: list[_Waiting], mine: _Waiting) -> None:
-        """One was killed while it waited, or its group failed."""
-        mine.is_gone = True
-        if mine in line:
-            line.remove(mine)
-        elif mine.leads:
-            self._hand_over(key, line)
+    def _leave(self, key: Key, queue: list[_Waiter], waiter: _Waiter) -> None:
+        """Removes a caller that was killed while it waited, or whose group failed."""
+        waiter.is_gone = True
+        if waiter in queue:
+            queue.remove(waiter)
+        elif waiter.leads:
+            self._hand_over(key, queue)
 
 
-class _Waiting:
-    """leads: it has been told to write itself. is_gone: nobody waits for the outcome any more."""
+class _Waiter:
+    """A caller in the queue.
+
+    leads: The caller has been chosen as the next leader.
+    is_gone: The caller no longer waits for the outcome.
+    """
 
     __slots__ = ("records", "outcome", "leads", "is_gone")
 
@@ -96,14 +104,14 @@ class _Waiting:
         self.is_gone = False
 
 
-def _taken(line: list[_Waiting], records_max: int) -> list[_Waiting]:
-    """The first of the line, as many as fit, taken out of it."""
+def _take_batch(queue: list[_Waiter], records_max: int) -> list[_Waiter]:
+    """Removes and returns as many callers from the front of the queue as fit into `records_max`."""
     count = 0
-    for each in line:
+    for each in queue:
         records_max -= len(each.records)
         if records_max < 0:
             break
         count += 1
-    taken = line[:count]
-    del line[:count]
+    taken = queue[:count]
+    del queue[:count]
     return taken

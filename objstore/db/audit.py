@@ -1,8 +1,10 @@
-"""Looking a database over: is the file sound, and do its counts say what its rows say? Blocks; for native threads.
+"""Audit and repair of one database: checks that the file is intact and that its counts match its rows.
 
-Counts are kept by triggers, so that a difference is damage or a bug; the rows are the truth, and recount() makes the
-counts follow them. An index that does not say what the table says hides objects from listings; where the replication
-hash, which covers every row, proves the table whole, reindex() makes the index of it anew.
+All functions block and are meant for native threads.
+
+Triggers maintain the counts, so a difference indicates damage or a bug. The rows are authoritative, and recount()
+derives the counts from them. An index that does not match its table hides objects from listings. If the replication
+hash, which covers every row, proves that the table is complete, reindex() rebuilds the index.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ _HASHED = {
     "FROM container NOT INDEXED",
     False: "SELECT name, created_at FROM object NOT INDEXED",
 }
-_MET_AGAIN = (
+_DUPLICATES = (
     "SELECT {columns} FROM {table} AS one NOT INDEXED WHERE EXISTS (SELECT 1 FROM {table} AS other "
     "WHERE other.deleted IN (0, 1) AND other.name = one.name AND other.ROWID != one.ROWID) ORDER BY ROWID"
 )
@@ -46,19 +48,26 @@ _MET_AGAIN = (
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """damage: why the file must go out of service; miscount: which counts are wrong; "" for nothing."""
+    """The result of an audit. Both fields are empty if the database is healthy.
+
+    damage: The reason why the file has to be taken out of service.
+    miscount: A description of the counts that are wrong.
+    """
 
     damage: str = ""
     miscount: str = ""
 
 
 def audit(path: str, datadir: str) -> Finding:
-    """Read all of a database file. Raises sqlite3.Error or Busy for what says nothing about the file (locked, or it
-    cannot be opened now)."""
+    """Reads and checks a whole database file.
+
+    Raises sqlite3.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
+    the moment.
+    """
     try:
         connection = patiently(lambda: connect(path), time.sleep)
         try:
-            # Who writes waits for each of these, so that they are two transactions.
+            # Writers have to wait for each of these checks, so the checks run in separate transactions.
             damage = patiently(lambda: problem_in(connection), time.sleep)
             if damage:
                 return Finding(damage=damage)
@@ -72,19 +81,19 @@ def audit(path: str, datadir: str) -> Finding:
 
 
 def _miscount_now(connection: sqlite3.Connection, datadir: str) -> str:
-    # One moment, or a row that comes in between would look like a miscount.
+    # Without one transaction, a row that arrives between the queries would look like a miscount.
     with one_moment(connection):
         return miscount(connection, datadir)
 
 
 def miscount(connection: sqlite3.Connection, datadir: str) -> str:
-    """Which counts differ from the rows, "" for none."""
+    """Describes the first count that differs from the rows. Returns "" if all counts are correct."""
     is_account = datadir == ACCOUNTS
     rows, stats, _ = _COUNTED[is_account]
     counted, stored = _usage(connection, rows), _usage(connection, stats)
     for index in sorted(counted.keys() | stored.keys()):
-        nothing = (0,) * (3 if is_account else 2)
-        if counted.get(index, nothing) != stored.get(index, nothing):
+        zeros = (0,) * (3 if is_account else 2)
+        if counted.get(index, zeros) != stored.get(index, zeros):
             return f"policy {index}: {stored.get(index)} kept, {counted.get(index)} counted"
     if is_account:
         kept = tuple(value or 0 for value in connection.execute(_TOTALS).fetchone() or ())
@@ -94,12 +103,12 @@ def miscount(connection: sqlite3.Connection, datadir: str) -> str:
 
 
 def recount(connection: sqlite3.Connection, datadir: str) -> None:
-    """Inside a transaction: make the counts what the rows say. A policy without rows keeps its line, with zeros."""
+    """Recomputes the counts from the rows, inside a transaction. A policy without rows keeps an entry of zeros."""
     is_account = datadir == ACCOUNTS
     rows, stats, insert = _COUNTED[is_account]
     counted = _usage(connection, rows)
-    nothing = (0,) * (3 if is_account else 2)
-    kept = {index: nothing for index in _usage(connection, stats)} | counted
+    zeros = (0,) * (3 if is_account else 2)
+    kept = {index: zeros for index in _usage(connection, stats)} | counted
     connection.execute("DELETE FROM policy_stat")
     connection.executemany(insert, [(index, *usage) for index, usage in kept.items()])
     if is_account:
@@ -109,26 +118,26 @@ def recount(connection: sqlite3.Connection, datadir: str) -> None:
 
 
 def reindex(connection: sqlite3.Connection, kind: Kind) -> str:
-    """Inside a transaction: make the indexes of a damaged file anew. What is wrong with it still, "" for nothing."""
+    """Rebuilds the indexes of a damaged file, inside a transaction. Returns the remaining problem, or ""."""
     if _hash_of_rows(connection, kind) != connection.execute(f"SELECT hash FROM {kind.stat_table}").fetchone()[0]:
         return "rows are missing"
     connection.execute("REINDEX")
-    _unite(connection, kind)
+    _merge_duplicates(connection, kind)
     return problem_in(connection)
 
 
 def _hash_of_rows(connection: sqlite3.Connection, kind: Kind) -> str:
-    """What the triggers have made of the rows that are there."""
+    """Computes the replication hash that the triggers would have produced for the existing rows."""
     found = NO_HASH
     for name, text in connection.execute(_HASHED[kind.datadir == ACCOUNTS]):
         found = chexor(found, name, text)
     return found
 
 
-def _unite(connection: sqlite3.Connection, kind: Kind) -> None:
-    """Merge rows of one name: what came while the index hid the older one stands beside it."""
+def _merge_duplicates(connection: sqlite3.Connection, kind: Kind) -> None:
+    """Merges rows with the same name. A duplicate is inserted when a damaged index hides the older row."""
     table, row_type = ("container", ContainerRow) if kind.datadir == ACCOUNTS else ("object", ObjectRow)
-    query = _MET_AGAIN.format(table=table, columns=", ".join(row_type._fields))
+    query = _DUPLICATES.format(table=table, columns=", ".join(row_type._fields))
     rows = [row_type(*row) for row in connection.execute(query)]
     connection.executemany(f"DELETE FROM {table} WHERE deleted IN (0, 1) AND name = ?", [(row.name,) for row in rows])
     kind.merge_rows(connection, rows)

@@ -1,7 +1,8 @@
-"""Whether a database lies where its names say: the proof that the hash secrets are those of the data.
+"""Checks of a database file: whether its path matches the names that it stores, and whether it is intact.
 
-With other secrets every path is wrong and every lookup misses; a server that starts like that serves an empty cluster
-and makes a second copy of everything.
+A matching path proves that the cluster's hash secrets are the ones that the data was written with. With other secrets
+every path is wrong and every lookup misses, so a server would serve an empty cluster and create a second copy of
+everything.
 """
 
 from __future__ import annotations
@@ -15,13 +16,13 @@ from objstore.core.hashing import HashSecrets
 from objstore.db.connection import Busy, connect, patiently
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
-"""What SQLite would believe more than the file itself."""
+"""Files that SQLite would apply on top of the database file."""
 
 
 def path_matches(db_path: Path | str, secrets: HashSecrets) -> bool:
-    """False when the names stored in a database, hashed with these secrets, do not give the name of its file.
+    """Returns False if the names stored in a database, hashed with these secrets, do not match the name of its file.
 
-    One that cannot be read proves nothing, and is True: auditors quarantine it.
+    An unreadable database proves nothing, so the result is True. The auditors quarantine such a file.
     """
     hash_hex = os.path.basename(db_path).removesuffix(".db").partition("_")[0]
     try:
@@ -31,7 +32,7 @@ def path_matches(db_path: Path | str, secrets: HashSecrets) -> bool:
 
 
 def names_in(db_path: Path | str) -> tuple[str, ...]:
-    """(account,) or (account, container) that a database says it is. Raises ValueError."""
+    """Returns the names stored in a database: (account,) or (account, container). Raises ValueError."""
     try:
         connection = patiently(lambda: connect(str(db_path)), time.sleep)
     except (sqlite3.Error, Busy) as error:
@@ -54,11 +55,11 @@ def names_in(db_path: Path | str) -> tuple[str, ...]:
 
 
 def arrived_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str:
-    """What is wrong with a file that a peer sent as the database of a hash, "" for nothing. Blocks."""
+    """Checks a file that a peer sent as the database of a hash. Returns the problem, or "" if there is none. Blocks."""
     if os.path.islink(path) or not os.path.isfile(path):
         return "not a file"
     if any(os.path.lexists(f"{path}{suffix}") for suffix in _SIDE_FILES):
-        return "a journal lies beside it"
+        return "it has a journal file"
     try:
         names = names_in(path)
         if secrets.hash_path(*names) != hash_hex:
@@ -69,7 +70,7 @@ def arrived_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str:
 
 
 def integrity_problem(path: str) -> str:
-    """What SQLite finds wrong with a whole file, "" for nothing. Reads all of it; blocks."""
+    """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks."""
     try:
         connection = patiently(lambda: connect(path), time.sleep)
         try:
@@ -81,7 +82,9 @@ def integrity_problem(path: str) -> str:
 
 
 def problem_in(connection: sqlite3.Connection) -> str:
-    """The same of an open file. quick_check would not compare indexes with their tables, and listings are read from an
-    index. Raises sqlite3.Error."""
+    """Runs the integrity check on an open connection. Returns the problem, or "". Raises sqlite3.Error.
+
+    quick_check is not enough: it does not compare indexes with their tables, and listings are read from an index.
+    """
     (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
     return "" if found == "ok" else str(found)

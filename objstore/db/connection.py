@@ -1,12 +1,14 @@
-"""SQLite as account and container databases use it: one way to open, one way to wait, one judgement of errors.
+"""SQLite connections for account and container databases: opening, waiting for locks, and classifying errors.
 
-Databases rest in journal_mode=DELETE, so that a foreign replicator can copy the file alone. Every
-connection has the function chexor() that the triggers call. synchronous=EXTRA: after the journal is removed its
-directory is synced too, or a power cut could bring the journal back and undo a commit that was acknowledged. Where
-SQLite was built without that, whoever commits does it: leaves_directory_unsynced().
+Databases use journal_mode=DELETE, so that Swift's replicator can copy the database file alone. Every connection has the
+function chexor(), which the triggers call.
 
-Handles are kept open per file, a bounded number of them, and dropped when the path names another file (a replica that
-was copied in, quarantined or made anew).
+With synchronous=EXTRA, SQLite syncs the directory after it removes the journal. Otherwise a power failure could restore
+the journal and undo an acknowledged commit. If SQLite was built without that sync, the committing thread performs it;
+see leaves_directory_unsynced().
+
+A bounded number of handles stay open between uses. A handle is dropped when its path refers to another file, because
+the database was replaced by replication, quarantined or created again.
 """
 
 from __future__ import annotations
@@ -30,17 +32,20 @@ T = TypeVar("T")
 
 BUSY_TIMEOUT_S = 25.0
 IDLE_CONNECTIONS = 128
-"""Idle handles a server's worker keeps open. Each is a descriptor or two, and at most CACHE_KIB of pages."""
+"""The number of idle handles that a server worker keeps open. Each uses one or two descriptors and up to CACHE_KIB."""
 
 IDLE_CONNECTIONS_OF_A_WALK = 8
-"""The same for a pass over all databases: it comes back to none before the next pass, and open handles cost memory."""
+"""The same limit for a pass over all databases. A pass visits each database once, and open handles cost memory."""
 
 CACHE_KIB = 256
-"""Pages SQLite keeps per handle. The kernel keeps the file; SQLite's default of 2 MiB would add up to 256 MiB."""
+"""The page cache of each handle. The kernel caches the file, and SQLite's default of 2 MiB would total 256 MiB."""
 
 SPILL_PAGES = 8192
-"""Changed pages (32 MiB) up to which a transaction stays in memory. A merge of 1,000 rows changes up to 3,000 of them;
-with a cache of CACHE_KIB, SQLite would write them out on the way: a sync for each few, and readers are shut out."""
+"""The number of changed pages (32 MiB) that a transaction keeps in memory.
+
+A merge of 1,000 rows changes up to 3,000 pages. With a cache of CACHE_KIB, SQLite would write them out during the
+transaction, which costs a sync every few pages and locks readers out.
+"""
 
 _PAUSES_S = (0.001, 0.002, 0.005, 0.01, 0.025, 0.05)
 _BUSY = frozenset({sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED})
@@ -48,29 +53,29 @@ _BROKEN = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
 _BROKEN_IO = frozenset(
     {sqlite3.SQLITE_IOERR, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS}
 )
-"""Errors of reading. Those of locks, memory and vanished journals say nothing about the bytes on disk."""
+"""Read errors. Errors about locks, memory and missing journals do not indicate that the file is damaged."""
 
-_UNFIT = frozenset(
+_WRITE_FAILURES = frozenset(
     {
         sqlite3.SQLITE_FULL, sqlite3.SQLITE_READONLY, sqlite3.SQLITE_READONLY_DIRECTORY, sqlite3.SQLITE_IOERR_WRITE,
         sqlite3.SQLITE_IOERR_FSYNC, sqlite3.SQLITE_IOERR_DIR_FSYNC, sqlite3.SQLITE_IOERR_TRUNCATE,
         sqlite3.SQLITE_IOERR_FSTAT, sqlite3.SQLITE_IOERR_DELETE,
     }
 )  # fmt: skip
-"""Errors of writing: they, too, say nothing about what is there already."""
+"""Write errors. They do not indicate that the existing data is damaged."""
 
 
 class Busy(Exception):
-    """Another process held the database's own lock for BUSY_TIMEOUT_S."""
+    """Another process held SQLite's lock on the database for BUSY_TIMEOUT_S."""
 
 
 def chexor(old: str, name: str, text: str) -> str:
-    """The replication hash with one row put in or taken out: old XOR MD5(name-text), 32 hex digits."""
+    """Adds a row to the replication hash or removes it: returns old XOR MD5(name-text) as 32 hex digits."""
     return chexor_all(old, ((name, text),))
 
 
 def chexor_all(old: str, rows: Iterable[tuple[str, str]]) -> str:
-    """chexor() for many rows, each (name, text), in half the time."""
+    """Applies chexor() to many (name, text) pairs, in half the time of separate calls."""
     total = int(old, 16)
     for name, text in rows:
         digest = hashlib.md5(f"{name}-{text}".encode("utf-8", "surrogateescape"), usedforsecurity=False).digest()
@@ -79,8 +84,10 @@ def chexor_all(old: str, rows: Iterable[tuple[str, str]]) -> str:
 
 
 def connect(path: str, *, create: bool = False) -> sqlite3.Connection:
-    """A connection in autocommit mode that any one thread at a time may use. Raises sqlite3.Error; never makes a file
-    unless told to."""
+    """Opens a connection in autocommit mode, which any thread may use, one at a time.
+
+    A missing file is created only if `create` is true. Raises sqlite3.Error.
+    """
     mode = "rwc" if create else "rw"
     connection = sqlite3.connect(
         f"file:{quote(path)}?mode={mode}", uri=True, timeout=0, isolation_level=None, check_same_thread=False
@@ -100,7 +107,7 @@ def connect(path: str, *, create: bool = False) -> sqlite3.Connection:
 
 @contextmanager
 def one_moment(connection: sqlite3.Connection) -> Iterator[None]:
-    """Queries of one state of the file, for which SQLite takes its lock and looks for a journal once, not each time."""
+    """Runs queries against one snapshot. SQLite takes its lock and checks for a journal only once for all of them."""
     connection.execute("BEGIN")
     try:
         yield
@@ -111,11 +118,12 @@ def one_moment(connection: sqlite3.Connection) -> Iterator[None]:
 
 @functools.cache
 def leaves_directory_unsynced() -> bool:
-    """Whether SQLite was built with SQLITE_DISABLE_DIRSYNC, as for RHEL, Rocky and Fedora: whoever commits has to sync
-    the database's directory, or the journal may come back.
+    """Returns whether SQLite was built with SQLITE_DISABLE_DIRSYNC, as it is on RHEL, Rocky and Fedora.
 
-    It then does not sync the directory when it makes the journal, either. That does no harm: SQLite syncs the journal
-    itself, and ext4, XFS and Btrfs make the name of a new file durable with it.
+    In that case the caller has to sync the database's directory after a commit, or the journal may reappear.
+
+    Such a build also omits the directory sync when it creates the journal. That is harmless: SQLite syncs the journal
+    itself, and ext4, XFS and Btrfs make the name of a new file durable together with the file.
     """
     connection = sqlite3.connect(":memory:")
     try:
@@ -125,7 +133,7 @@ def leaves_directory_unsynced() -> bool:
 
 
 def patiently(function: Callable[[], T], sleep: Callable[[float], None], timeout_s: float = BUSY_TIMEOUT_S) -> T:
-    """Call a function until SQLite does not say locked. Raises Busy, or what the function raises."""
+    """Calls a function again for as long as SQLite reports a lock. Raises Busy, or the function's own exception."""
     waited, attempt = 0.0, 0
     while True:
         try:
@@ -145,18 +153,18 @@ def is_busy(error: sqlite3.Error) -> bool:
 
 
 def is_unfit(error: sqlite3.Error) -> bool:
-    """The disk takes nothing: it is full, failing, or read-only since it failed."""
-    return _code(error) in _UNFIT
+    """Returns whether the drive rejects writes because it is full, failing, or read-only after a failure."""
+    return _code(error) in _WRITE_FAILURES
 
 
 def is_missing(error: sqlite3.Error) -> bool:
-    """The file could not be opened, or was moved away under an open handle."""
+    """Returns whether the file could not be opened, or was moved while a handle was open."""
     code = _code(error)
     return code & 0xFF == sqlite3.SQLITE_CANTOPEN or code == sqlite3.SQLITE_READONLY_DBMOVED
 
 
 def is_corrupt(error: sqlite3.Error) -> bool:
-    """Malformed, not a database, unreadable, or without its tables."""
+    """Returns whether the file is malformed, is not a database, is unreadable, or lacks its tables."""
     code = _code(error)
     if code & 0xFF in _BROKEN or code in _BROKEN_IO:
         return True
@@ -165,8 +173,11 @@ def is_corrupt(error: sqlite3.Error) -> bool:
 
 @dataclass(slots=True, weakref_slot=True)
 class Handle:
-    """An open database file. identity: (device, inode) of the file when it was opened. is_checked: whether its tables
-    are known to be those of this release."""
+    """An open database file.
+
+    identity: The (device, inode) of the file when it was opened.
+    is_checked: Whether the file is known to have the schema of this release.
+    """
 
     path: str
     connection: sqlite3.Connection
@@ -174,16 +185,17 @@ class Handle:
     is_checked: bool = False
 
     def __post_init__(self) -> None:
-        # One that a killed caller left to its thread ends when the thread lets go of it. Not by __del__: when a cycle
-        # is collected, the connection may be finalized before its handle, and warns that it is open (Python 3.13).
-        # Not at exit: a thread on a broken disk may be using it, and close() would wait for that thread.
+        # If a caller is killed, its handle stays with the native thread and is closed when that thread releases it.
+        # __del__ would not do: when a cycle is collected, the connection may be finalized before its handle, and then
+        # warns that it is still open (Python 3.13).
+        # The finalizer does not run at exit, because close() would wait for a thread that is stuck on a failed drive.
         weakref.finalize(self, self.connection.close).atexit = False
 
     def close(self) -> None:
         self.connection.close()
 
     def is_current(self) -> bool:
-        """Whether the path still names this very file."""
+        """Returns whether the path still refers to the file that was opened."""
         try:
             return identity_of(self.path) == self.identity
         except FileNotFoundError:
@@ -196,9 +208,9 @@ def identity_of(path: str) -> tuple[int, int]:
 
 
 class Handles:
-    """Idle handles; the least recently used go first. Any thread may take and give back.
+    """A thread-safe pool of idle handles, which evicts the least recently used one.
 
-    evict: gets a handle that is one too many, in place of closing it: it may be on another drive than the caller's.
+    evict: Receives each evicted handle and has to close it. The handle may be on another drive than the caller's.
     """
 
     def __init__(self, limit: int = IDLE_CONNECTIONS, evict: Callable[[Handle], None] = Handle.close) -> None:
@@ -209,7 +221,7 @@ class Handles:
         self._count = 0
 
     def take(self, path: str) -> Handle:
-        """A handle nobody else uses. Raises FileNotFoundError, sqlite3.Error."""
+        """Returns a handle for the caller's exclusive use. Raises FileNotFoundError or sqlite3.Error."""
         identity = identity_of(path)
         while (handle := self._pop(path)) is not None:
             if handle.identity == identity:
@@ -218,7 +230,7 @@ class Handles:
         return Handle(path, connect(path), identity)
 
     def give(self, handle: Handle) -> None:
-        """Keep a handle for the next one who needs it."""
+        """Returns a handle to the pool."""
         with self._lock:
             self._idle.setdefault(handle.path, []).append(handle)
             self._idle.move_to_end(handle.path)
@@ -228,7 +240,7 @@ class Handles:
             self._evict(oldest)
 
     def forget(self, path: str) -> None:
-        """Close what is idle for a path."""
+        """Closes the idle handles of a path."""
         while (handle := self._pop(path)) is not None:
             handle.close()
 

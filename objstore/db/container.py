@@ -1,6 +1,7 @@
-"""Container databases: what a container is, its objects, its life. The broker of the container server and daemons.
+"""The broker of container databases, used by the container server and the container daemons.
 
-See doc/formats/databases.md.
+A container database holds the container's metadata, its timestamps, its shard ranges and one row for each object. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -45,14 +46,14 @@ _INFO = f"SELECT {', '.join(schema_container.INFO_COLUMNS)}, object_count, bytes
 _LIST = f"SELECT {listing_row.JSON} FROM object"
 _LIST_OF_PATH = f"SELECT name, {listing_row.JSON} FROM object"
 _LIST_TREE = f"SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {listing_row.JSON} END FROM object"
-"""Of an object in a subdirectory only the name counts: its JSON, and its row in the table, are not worth the time."""
+"""Selects only the name of an object in a subdirectory, which saves reading its table row and building its JSON."""
 _ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
 _OF_POLICY = " AND storage_policy_index = ?"
 _HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
 
 
 class ContainerInfo(NamedTuple):
-    """The row of container_stat: columns of container_info and the counts of the container's own policy."""
+    """The row of the container_stat view: the columns of container_info, and the counts of the container's policy."""
 
     account: str
     container: str
@@ -81,12 +82,12 @@ class ContainerInfo(NamedTuple):
 
     @property
     def is_revived(self) -> bool:
-        """Whether it was deleted, and is there for nothing but its rows."""
+        """Whether the container was deleted, and exists only because it has object rows."""
         return bool(self.object_count) and self.delete_timestamp > self.put_timestamp
 
     @property
     def path(self) -> str:
-        """account/container: the name of the container's own shard range."""
+        """The path account/container, which is also the name of the container's own shard range."""
         return f"{self.account}/{self.container}"
 
 
@@ -98,7 +99,11 @@ class PolicyUsage:
 
 @dataclass(frozen=True, slots=True)
 class ContainerState:
-    """One view for a HEAD. sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED. layout: see shards.layout."""
+    """A view of a container, for the response to a HEAD.
+
+    sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED.
+    layout: The result of shards.layout().
+    """
 
     info: ContainerInfo
     sharding: str
@@ -107,9 +112,13 @@ class ContainerState:
 
 @dataclass(frozen=True, slots=True)
 class PutResult:
-    """info: afterwards. is_created: there was none, or a deleted one. is_stale: deleted later.
+    """The result of a container PUT.
 
-    is_mismatch: an explicit policy that is not the container's (409)."""
+    info: The stat row after the PUT.
+    is_created: The container did not exist, or was deleted.
+    is_mismatch: The request named a policy other than the container's (409).
+    is_stale: The container was deleted at or after the request's timestamp.
+    """
 
     info: ContainerInfo
     is_created: bool
@@ -119,7 +128,11 @@ class PutResult:
 
 @dataclass(frozen=True, slots=True)
 class DeleteResult:
-    """existed: there was a live container. is_deleted: there is none now."""
+    """The result of a container DELETE.
+
+    existed: The container was live before the request.
+    is_deleted: The container is not live now.
+    """
 
     info: ContainerInfo
     existed: bool
@@ -131,7 +144,7 @@ class DeleteResult:
 
 
 class ContainerBroker:
-    """One container's database."""
+    """The operations on one container's database."""
 
     __slots__ = ("database",)
 
@@ -157,7 +170,7 @@ class ContainerBroker:
         policy_index: int,
         items: meta.Metadata | None = None,
     ) -> bool:
-        """Make the database; False when it is there already."""
+        """Creates the database. Returns False if it already exists."""
         new_id = f"{uuid.uuid4()}-{self.database.location.device}"
 
         def fill(connection: sqlite3.Connection) -> None:
@@ -166,11 +179,11 @@ class ContainerBroker:
         return self.database.create(fill)
 
     def info(self, *, fresh: bool = True) -> ContainerInfo:
-        """Raises NotFound when there is no database."""
+        """Returns the container's stat row. Raises NotFound if there is no database."""
         return self.state(fresh=fresh).info
 
     def state(self, *, fresh: bool = True) -> ContainerState:
-        """The facts for the answer to a HEAD. Raises NotFound when there is no database."""
+        """Returns the state for the response to a HEAD. Raises NotFound if there is no database."""
         files = self.database.files()
         if not files:
             raise NotFound(self.database.location.hash)
@@ -178,15 +191,15 @@ class ContainerBroker:
         current = self.database.read(lambda connection: _read_state(connection, epoch), path=files[-1], fresh=fresh)
         if len(files) == 1:
             return current
-        # While sharding the rows are still in the retiring database; what changed since is in the fresh one.
+        # During sharding, the rows are still in the retiring database, and later changes are in the fresh one.
         old = self.database.read(read_info, path=files[0], fresh=False)
         info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
         return ContainerState(info, SHARDING, current.layout)
 
     def listing(self, selection: Selection, policy_index: int) -> bytes:
-        """A page as a JSON list of objects and subdirectories. policy_index: whose rows.
+        """Returns one page of the rows of a policy, as a JSON list of objects and subdirectories.
 
-        While sharding, of the database that is being retired. Raises NotFound when there is no database.
+        During sharding, the page comes from the retiring database. Raises NotFound if there is no database.
         """
         files = self.database.files()
         return self.database.read(
@@ -194,7 +207,7 @@ class ContainerBroker:
         )
 
     def rows(self, selection: Selection, policy_index: int) -> list[ObjectRow]:
-        """The first rows of a selection, tombstones included, merged from both files while sharding."""
+        """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""
 
         def read(connection: sqlite3.Connection) -> list[ObjectRow]:
             found = rows_and_tombstones(connection, _ROWS, _OF_POLICY, (policy_index,), selection)
@@ -208,11 +221,11 @@ class ContainerBroker:
         return sorted(merge_objects(found).values(), reverse=selection.reverse)[: selection.limit]
 
     def shard_for_update(self, name: str) -> ShardRange | None:
-        """The shard that takes a name's row; None: this container does."""
+        """Returns the shard that stores the row of a name, or None if this container stores it."""
         return self.database.read(lambda connection: shards.range_for_update(connection, name), fresh=False)
 
     def shard_ranges(self, *, with_deleted: bool = False) -> tuple[list[ShardRange], ShardRange | None]:
-        """(ranges in order without the own one, the own one if it is stored)."""
+        """Returns the other shard ranges in order, and the container's own range if it is stored."""
 
         def read(connection: sqlite3.Connection) -> tuple[list[ShardRange], ShardRange | None]:
             return shards.read_ranges(connection, with_deleted=with_deleted), shards.own_range(connection)
@@ -220,15 +233,15 @@ class ContainerBroker:
         return self.database.read(read, fresh=False)
 
     def merge_shard_ranges(self, ranges: Sequence[ShardRange]) -> None:
-        """Merge reports of shard ranges, durably."""
+        """Merges reported shard ranges durably."""
         self.database.write(lambda connection: shards.merge_ranges(connection, ranges))
 
     def merge_shard_counts(self, ranges: Sequence[ShardRange]) -> None:
-        """Merge only the counts of shard ranges, durably."""
+        """Merges only the counts of reported shard ranges, durably."""
         self.database.write(lambda connection: shards.merge_counts(connection, ranges))
 
     def policies(self) -> dict[int, PolicyUsage]:
-        """Counts of every policy that has rows here; more than the container's own: misplaced ones."""
+        """Returns the counts of each policy. Rows of a policy other than the container's are misplaced."""
         return self.database.read(read_policies)
 
     def put(
@@ -239,8 +252,11 @@ class ContainerBroker:
         policy_index: int | None,
         default_index: int,
     ) -> PutResult:
-        """A container PUT on a database that exists. policy_index: an explicit one; default_index: for a container that
-        was deleted and asks for none. An older PUT than the deletion changes nothing (is_stale)."""
+        """Applies a container PUT to an existing database. A PUT that is not newer than a deletion changes nothing.
+
+        policy_index: The policy that the request names, if any.
+        default_index: The policy for a deleted container that is created again without a named policy.
+        """
 
         def change(connection: sqlite3.Connection) -> PutResult:
             before = read_totals(connection)
@@ -266,8 +282,10 @@ class ContainerBroker:
     def post(
         self, timestamp: Timestamp | None, items: meta.Metadata, check: Callable[[meta.Metadata], None]
     ) -> ContainerInfo:
-        """Change metadata; the info from before. timestamp: raises put_timestamp too, unless None. A deleted container
-        stays as it is."""
+        """Merges metadata and returns the stat row from before the change. A deleted container is not changed.
+
+        timestamp: Also raises put_timestamp, unless it is None.
+        """
 
         def change(connection: sqlite3.Connection) -> ContainerInfo:
             before = read_totals(connection)
@@ -280,8 +298,11 @@ class ContainerBroker:
         return self.database.write(change)
 
     def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
-        """Delete an empty container; of one that is not empty, or was put later, nothing is lost: see the result.
-        is_final: one that was put later was made anew by that, and loses its older metadata."""
+        """Deletes an empty container. The result shows if it was kept because it has objects or a newer PUT.
+
+        is_final: A newer PUT counts as having created the container again, so metadata older than the deletion is
+        removed.
+        """
         retiring = self.database.files()[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
 
@@ -301,18 +322,18 @@ class ContainerBroker:
         return self.database.write(change)
 
     def add(self, row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> None:
-        """An object's row. Returns when it is durable. Raises NotFound when there is no database."""
+        """Adds an object's row, and returns when it is durable. Raises NotFound if there is no database."""
         self.database.append([pending.object_record(row, content_type_time, meta_time)])
 
     def add_many(self, rows: Sequence[ObjectRow]) -> None:
-        """As add(), with one sync for all rows."""
+        """Adds several rows like add(), with one sync for all of them."""
         if rows:
             self.database.append([pending.object_record(row) for row in rows])
         elif not self.exists:
             self.database.append([])
 
     def settle_sync_link(self) -> None:
-        """Have the device's directory of synced containers tell what the metadata says now (sync_links.py)."""
+        """Updates the drive's directory of synced containers to match the current metadata (sync_links.py)."""
         try:
             metadata = self.info(fresh=False).metadata
         except NotFound:
@@ -320,7 +341,7 @@ class ContainerBroker:
         sync_links.settle(self.database, metadata)
 
     def reported(self, put: str, delete: str, object_count: int, bytes_used: int) -> None:
-        """Note what the account has been told, so that the updater leaves it alone until it changes."""
+        """Records the values that the account has acknowledged. The updater skips the container until they change."""
 
         def change(connection: sqlite3.Connection) -> None:
             connection.execute(
@@ -342,7 +363,7 @@ def initialize(
     new_id: str,
     items: meta.Metadata,
 ) -> None:
-    """Tables and the stat row of a new container."""
+    """Creates the tables and the stat row of a new container."""
     schema_container.create_tables(connection)
     connection.execute(
         "INSERT INTO container_info (account, container, created_at, id, put_timestamp, status_changed_at, "
@@ -362,7 +383,7 @@ def initialize(
 
 
 def read_info(connection: sqlite3.Connection) -> ContainerInfo:
-    """Raises MissingStat."""
+    """Returns the stat row. Raises MissingStat."""
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
@@ -370,7 +391,7 @@ def read_info(connection: sqlite3.Connection) -> ContainerInfo:
 
 
 def read_totals(connection: sqlite3.Connection) -> ContainerInfo:
-    """As read_info, but a sharded root has the counts of its shards. Raises MissingStat."""
+    """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
     info = read_info(connection)
     if not (shards.is_finished(connection) and shards.is_root(info)):
         return info
@@ -379,10 +400,10 @@ def read_totals(connection: sqlite3.Connection) -> ContainerInfo:
 
 
 def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int) -> bytes:
-    """A page of the rows of one policy, as a JSON list."""
+    """Returns one page of the rows of a policy, as a JSON list."""
     select, where = _LIST, _OF_POLICY
     values: list[int | str] = [policy_index]
-    # Where there are subdirectories the walk looks at names.
+    # To find subdirectories, walk() needs the name as a column of its own.
     if selection.path is not None:
         select = _LIST_OF_PATH
     elif selection.delimiter:
@@ -390,12 +411,12 @@ def read_listing(connection: sqlite3.Connection, selection: Selection, policy_in
         if connection.execute(_HAS_OTHERS, (policy_index,)).fetchone():
             values.append(policy_index)
         else:
-            where = ""  # Names come out of the index alone, which does not know policies.
+            where = ""  # Without this condition, SQLite reads names from the index alone.
     return listing_row.joined(walk(connection, select, where, tuple(values), selection))
 
 
 def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
-    """The state of a database whose file name has this epoch."""
+    """Returns the state of a database whose file name has this epoch."""
     layout = shards.layout(connection)
     info = read_totals(connection) if layout else read_info(connection)
     own = None if epoch is None else shards.own_range(connection)
@@ -417,13 +438,13 @@ def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:
 
 
 def is_empty(connection: sqlite3.Connection) -> bool:
-    """No object in any policy: a misplaced one counts, it must not be lost with its container."""
+    """Returns whether no policy has objects. Misplaced objects count, or they would be lost with the container."""
     query = "SELECT 1 FROM policy_stat WHERE object_count > 0 LIMIT 1"
     return connection.execute(query).fetchone() is None
 
 
 def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
-    """Set a timestamp column to the newer of what it holds and this."""
+    """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
     assert column in ("put_timestamp", "delete_timestamp")
     connection.execute(
         f"UPDATE container_info SET {column} = ? WHERE {column} < ?", (timestamp.internal, timestamp.internal)
@@ -431,7 +452,7 @@ def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Time
 
 
 def mark_deleted(connection: sqlite3.Connection, info: ContainerInfo, timestamp: Timestamp) -> None:
-    """Record a deletion; metadata is blanked where the container was put before."""
+    """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
     raise_timestamp(connection, "delete_timestamp", timestamp)
     if info.put_timestamp < timestamp.internal:
         blank = meta.blanked(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
@@ -442,7 +463,7 @@ def mark_deleted(connection: sqlite3.Connection, info: ContainerInfo, timestamp:
 
 
 def set_policy(connection: sqlite3.Connection, info: ContainerInfo, index: int, changed_at: str) -> None:
-    """Adopt a storage policy; rows of the old one are misplaced from now on."""
+    """Changes the container's storage policy. The rows of the previous policy become misplaced."""
     if index == info.storage_policy_index:
         return
     connection.execute(
@@ -458,7 +479,7 @@ def update_metadata(
     items: meta.Metadata,
     check: Callable[[meta.Metadata], None] = lambda metadata: None,
 ) -> None:
-    """Merge items in; check sees what would be stored and may refuse it."""
+    """Merges items into the metadata. `check` receives the merged metadata and may raise to reject it."""
     if not items:
         return
     current = meta.parse(info.metadata)
@@ -469,6 +490,6 @@ def update_metadata(
 
 
 def restart_sync(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
-    """A new sync target starts at the first row, however this replica hears of it."""
+    """Restarts container sync at the first row if the target has changed, whether by a request or by replication."""
     if after.get(SYNC_TO, [""])[0] != before.get(SYNC_TO, [""])[0]:
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")

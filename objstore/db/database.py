@@ -1,18 +1,19 @@
-"""One database on disk: reading it, changing it, adding rows, making it; and what all databases of a process share.
+"""Reading, changing and creating one database, and the resources that all databases of a process share.
 
-Account and container brokers stand on this. The rules it keeps:
+The account and container brokers are built on this module. It keeps these rules:
 
-- A change runs in a native thread of its device, under SQLite's lock, and first merges what is pending, in the same
-  transaction. It has returned only when the commit is durable.
-- Rows are appended to the pending file (tail.py) in groups (appends.py), one fdatasync a group, as short work of
-  the drive. That takes flock on the directory's `.lock`, which a change has only while it reads the pending file,
-  and again while it takes out what is committed: a row never waits for a merge, however long.
-- Who needs both locks takes SQLite's first. Replacing or removing the file needs both (locked()).
-- A read is short work, on a handle that is kept open. It merges pending rows first. Where somebody holds a lock it
-  waits a tenth of a second and then reads what is committed: stale reads are legal.
-- A database that SQLite or the stat row shows to be broken is quarantined at once, and Corrupt is raised.
-- The hub only queues and waits: every system call runs in a thread of the drive (runtime/device_threads.py), and every
-  method raises DeviceUnavailable while the drive is out of service.
+- A change runs in a native thread of its drive, under SQLite's lock. It first merges the pending rows in the same
+  transaction, and returns only when the commit is durable.
+- Rows are appended to the pending file (db/pending/tail.py) in groups (db/pending/group_commit.py), as short work of
+  the drive and with one fdatasync for each group. An append takes flock on the directory's `.lock`. A change holds that
+  lock only while it reads the pending file, and again while it removes the committed records, so an append never waits
+  for a merge.
+- An operation that needs both locks takes SQLite's first. Replacing or removing the file needs both; see locked().
+- A read is short work on a handle that stays open. It merges pending rows first. If another writer holds a lock, the
+  read waits for 0.1 s and then returns the committed state, because stale reads are allowed.
+- If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
+- The event loop only queues work and waits for it. Every system call runs in a thread of the drive
+  (runtime/device_threads.py), and every method raises DeviceUnavailable while the drive is out of service.
 """
 
 from __future__ import annotations
@@ -60,38 +61,40 @@ T = TypeVar("T")
 
 LOCK_TIMEOUT_S = 10.0
 GIVE_WAY_S = 0.5
-"""Swift's servers, and earlier releases of ours, take `.lock` first and then SQLite's lock. Who has that one and does
-not get `.lock` within this time gives it up, and begins anew: else each would wait for the other."""
+"""How long a holder of SQLite's lock waits for `.lock` before it releases SQLite's lock and starts again.
+
+Swift's servers and our earlier releases take the two locks in the opposite order, so waiting longer could deadlock.
+"""
 STALE_READ_WAIT_S = 0.1
 THREADS_PER_DEVICE = 4
 WRITE_CACHE_KIB = 8192
-"""SQLite's pages during a change: a merge looks for names in the index, and later writes to the pages it looked at."""
+"""SQLite's page cache during a change. A merge looks names up in the index and later writes to the same pages."""
 
 REOPENED_MAX = 3
-"""How often an append begins anew because the directory was replaced under it."""
+"""The number of attempts of an append whose directory is replaced while it runs."""
 
 REMEMBERED = 4096
-"""Databases whose names a process keeps at hand."""
+"""The number of Database objects that a process caches."""
 
 
 class MissingStat(Exception):
-    """The one row that says what a database is, is not there. Raised by readers; Database turns it into Corrupt."""
+    """The database has no stat row. Read functions raise this, and Database converts it to Corrupt."""
 
 
 class _NeedsWrite(Exception):
-    """A read has found pending rows, or tables of an older release (is_old)."""
+    """A read has found pending rows, or the schema of an older release (is_old)."""
 
     def __init__(self, *, is_old: bool) -> None:
         self.is_old = is_old
 
 
 class Databases:
-    """What the databases of one kind share in a process: threads, idle handles, groups of rows. Made after the fork."""
+    """The threads, idle handles and commit groups that the databases of one kind share. Created after the fork."""
 
     def __init__(
         self, kind: Kind, logger: logging.Logger, fs: Fs | None = None, *, idle_connections: int = IDLE_CONNECTIONS
     ) -> None:
-        """fs: how files change, from the hub and from native threads (tests pass one that fails)."""
+        """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
         self.logger = logger
         self.fs = fs or GreenFs()
@@ -117,14 +120,14 @@ class Databases:
         return database
 
     def close_evicted(self) -> None:
-        """Close the handles that were one too many, each in a thread of its own drive."""
+        """Closes the handles that were evicted from the pool, each in a thread of its own drive."""
         while self._evicted:
             handle = self._evicted.popleft()
             self.threads.release_later(device_path_of(handle.path), handle.close)
 
 
 class Database:
-    """A database that may or may not be there. Cheap to make; holds nothing open."""
+    """A database that may or may not exist. An instance is cheap to create and keeps no file open."""
 
     __slots__ = ("shared", "location", "derived")
 
@@ -145,28 +148,32 @@ class Database:
         return bool(self.files())
 
     def files(self) -> list[str]:
-        """Location.files(), from the hub."""
+        """Calls Location.files() in a thread of the drive."""
         return self.look(self.location.files)
 
     def current(self) -> str | None:
-        """Location.current(), from the hub."""
+        """Calls Location.current() in a thread of the drive."""
         return self.look(self.location.current)
 
     def look(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Call a function that only reads from the database's drive, in one of its threads."""
+        """Calls a function that only reads from the database's drive, in one of the drive's threads."""
         with disk_errors(self.location.device):
             return self.shared.threads.read_short(self.location.device_path, function, *args, **kwargs)
 
     def read(self, function: Callable[[sqlite3.Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
-        """What function finds in the current file (or the one at `path`). It runs in a native thread, and may run again
-        where the file was locked.
+        """Calls a function with a connection to the current file, or to the file at `path`, and returns its result.
 
-        fresh: merge pending rows first. Raises NotFound, Corrupt, LockTimeout, InsufficientStorage.
+        The function runs in a native thread, and is called again if the file was locked. It has to be brief, because a
+        read that lasts longer than `drive_timeout` takes the drive out of service.
+
+        fresh: Merge pending rows first.
+
+        Raises NotFound, Corrupt, LockTimeout or InsufficientStorage.
         """
         may_be_old = True
         while True:
             try:
-                return self._patiently(partial(self._read, function, path, fresh, may_be_old), self.look)
+                return self._retry_in_thread(partial(self._read, function, path, fresh, may_be_old), self.look)
             except _NeedsWrite as needed:
                 is_old = needed.is_old
             finally:
@@ -179,51 +186,59 @@ class Database:
                 self._merge_for_reader()
 
     def write(self, function: Callable[[sqlite3.Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
-        """Merge what is pending and run function, in one durable transaction. It runs in a native thread: it must not
-        log or wait. What it raises rolls everything back. Raises NotFound, Corrupt, LockTimeout, InsufficientStorage.
+        """Merges the pending rows and calls a function, in one durable transaction.
+
+        The function runs in a native thread, so it must not log or wait. If it raises, the whole transaction is rolled
+        back. Raises NotFound, Corrupt, LockTimeout or InsufficientStorage.
         """
         shared, location = self.shared, self.location
         with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
-            handle, waiting = self._giving_way(lambda: self._begun_with_pending(timeout_s), timeout_s)
+            handle, pending_data = self._retry_on_lock_conflict(lambda: self._begun_with_pending(timeout_s), timeout_s)
             try:
-                # A killed caller leaves the handle to the thread that still uses it.
-                value, skipped = shared.threads.run(location.device_path, self._transact, handle, waiting, function)
+                # If the caller is killed, the handle stays with the thread that still uses it.
+                value, skipped = shared.threads.run(
+                    location.device_path, self._transact, handle, pending_data, function
+                )
             except (Exception, sqlite3.Warning) as error:
                 self._drop(handle)
-                raise self._judged(error, handle.path) from error
+                raise self._translate_error(error, handle.path) from error
             shared.handles.give(handle)
             shared.close_evicted()
-            if waiting:
-                self._forget(waiting)
+            if pending_data:
+                self._forget(pending_data)
         if skipped:
             shared.logger.error("path=%r records=%d: unreadable pending rows skipped", handle.path, skipped)
         return value
 
     def append(self, records: Sequence[bytes]) -> None:
-        """Add rows (pending.object_record, pending.container_record). Returns when they are durable.
+        """Appends rows, encoded by object_record() or container_record(), and returns when they are durable.
 
-        Raises NotFound when there is no database, LockTimeout, InsufficientStorage.
+        Raises NotFound if there is no database, LockTimeout or InsufficientStorage.
         """
         with disk_errors(self.location.device):
             self.shared.appends.append(self, records)
 
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
-        """Merge what is pending."""
+        """Merges the pending rows."""
         if self.look(pending.size, self.location.pending_path):
             self.write(lambda connection: None, timeout_s=timeout_s)
 
     def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:
-        """Make the database, whole or not at all; False when it exists already. Raises InsufficientStorage,
-        OSError and its kin."""
+        """Creates the database atomically. Returns False if it already exists.
+
+        Raises InsufficientStorage or OSError.
+        """
         with self.shared.gates.held(self.location.directory, LOCK_TIMEOUT_S), disk_errors(self.location.device):
             try:
                 return self.shared.threads.run(self.location.device_path, self._create, initialize)
-            except Exception as error:  # Told apart there; none is swallowed.
-                raise self._judged(error, self.location.new_path) from error
+            except Exception as error:  # Every error is translated and raised again.
+                raise self._translate_error(error, self.location.new_path) from error
 
     def locked(self, function: Callable[[], T], timeout_s: float = LOCK_TIMEOUT_S) -> T:
-        """Run a function in a native thread while nobody changes the database or adds rows: for replacing or removing
-        the file itself. Raises LockTimeout, and what the function raises."""
+        """Runs a function in a native thread while all changes and appends are locked out.
+
+        Use this to replace or remove the file. Raises LockTimeout, or the function's own exception.
+        """
         shared, location = self.shared, self.location
 
         def run() -> T:
@@ -244,10 +259,10 @@ class Database:
                 shared.threads.release(location.device_path, self._forget_handles)
 
         with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
-            return self._giving_way(try_once, timeout_s)
+            return self._retry_on_lock_conflict(try_once, timeout_s)
 
     def quarantine(self, path: str, reason: str) -> Corrupt:
-        """Take the database out of service. Returns the error to raise."""
+        """Quarantines the database, and returns the error for the caller to raise."""
 
         def move() -> str | None:
             self.shared.handles.forget(path)
@@ -257,31 +272,33 @@ class Database:
 
         with disk_errors(self.location.device):
             moved = self.shared.threads.run_short(self.location.device_path, move)
-        self.shared.logger.error("path=%r quarantined=%r reason=%r: broken database", path, moved, reason)
+        self.shared.logger.error("path=%r quarantined=%r reason=%r: the database is corrupt", path, moved, reason)
         return Corrupt(path, reason)
 
-    # Below: run in the hub's thread
+    # The following methods run on the event loop.
 
-    def _patiently(
+    def _retry_in_thread(
         self,
         function: Callable[[list[str]], T],
         run: Callable[[Callable[[], T]], T],
         timeout_s: float = BUSY_TIMEOUT_S,
     ) -> T:
-        """Have run() call a function in a thread until SQLite does not report a lock; raises the domain error for a
-        failure. The function appends the path of the file that it uses to its argument."""
+        """Calls a function in a thread through run(), again and again while SQLite reports a lock.
+
+        The function appends the path of the file that it uses to its argument. A failure is raised as a domain error.
+        """
         used = [self.location.new_path]
         try:
             return patiently(partial(run, partial(function, used)), green.sleep, timeout_s)
         except (sqlite3.Error, Busy, MissingStat, FileNotFoundError) as error:
-            raise self._judged(error, used[-1]) from error
+            raise self._translate_error(error, used[-1]) from error
 
     def _drop(self, handle: Handle) -> None:
-        """Close a handle after an error; one that was left in a transaction must not be used again."""
+        """Closes a handle after an error. A handle that was left in a transaction must not be used again."""
         self.shared.threads.release(self.location.device_path, handle.close)
 
-    def _judged(self, error: BaseException, path: str) -> BaseException:
-        """The domain error for what went wrong with the file at `path`; a broken file is quarantined on the way."""
+    def _translate_error(self, error: BaseException, path: str) -> BaseException:
+        """Returns the domain error for a failure of the file at `path`, and quarantines the file if it is damaged."""
         if isinstance(error, MissingStat):
             return self.quarantine(path, f"no row in {self.shared.kind.stat_table}")
         if isinstance(error, Busy):
@@ -291,7 +308,7 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
-            if is_missing(error) and not self.look(_is_there, path):
+            if is_missing(error) and not self.look(_exists, path):
                 return NotFound(self.location.hash)
             if is_unfit(error):
                 return InsufficientStorage(self.location.device, f"{path}: {error}")
@@ -301,15 +318,15 @@ class Database:
         try:
             self.write(lambda connection: None, timeout_s=STALE_READ_WAIT_S)
         except LockTimeout:
-            return  # Somebody else is changing it: what is committed will do.
+            return  # Another writer is active, so the reader uses the committed state.
 
     def _begun(self, timeout_s: float) -> Handle:
-        """The current file with a transaction open that nobody else can write beside."""
+        """Returns a handle of the current file with an open write transaction."""
         threads, path = self.shared.threads, self.location.device_path
-        return self._patiently(self._begin, lambda begin: threads.run_short(path, begin), timeout_s)
+        return self._retry_in_thread(self._begin, lambda begin: threads.run_short(path, begin), timeout_s)
 
     def _begun_with_pending(self, timeout_s: float) -> tuple[Handle, bytes]:
-        """As _begun(), and what waits to be merged."""
+        """Returns the handle of _begun() and the contents of the pending file."""
         handle = self._begun(timeout_s)
         try:
             return handle, self._pending(min(timeout_s, GIVE_WAY_S))
@@ -317,8 +334,11 @@ class Database:
             self._drop(handle)
             raise
 
-    def _giving_way(self, attempt: Callable[[], T], timeout_s: float) -> T:
-        """What attempt() returns, which takes SQLite's lock and then `.lock`, and has neither after a LockTimeout."""
+    def _retry_on_lock_conflict(self, attempt: Callable[[], T], timeout_s: float) -> T:
+        """Calls attempt() again after each timeout on `.lock`, for up to `timeout_s`, and returns its result.
+
+        attempt() takes SQLite's lock and then `.lock`, and must hold neither after a LockTimeout.
+        """
         left_s = timeout_s
         while True:
             try:
@@ -330,20 +350,22 @@ class Database:
             green.sleep(GIVE_WAY_S / 5)
 
     def _pending(self, timeout_s: float) -> bytes:
-        """What waits to be merged. Nobody else merges it meanwhile: that takes SQLite's lock, which is ours."""
+        """Reads the pending file. The caller holds SQLite's lock, so no other writer can merge the rows meanwhile."""
         path = self.location.pending_path
-        return self._briefly(lambda: pending.read(path), timeout_s) if self.look(pending.size, path) else b""
+        return self._with_pending_lock(lambda: pending.read(path), timeout_s) if self.look(pending.size, path) else b""
 
     def _forget(self, merged: bytes) -> None:
-        """Take committed rows out of the pending file. Where that fails they are merged again, and change nothing."""
+        """Removes committed rows from the pending file. If that fails, they are merged again, which is harmless."""
         fs, path = self.shared.fs, self.location.pending_path
         try:
-            self._briefly(lambda: pending.forget(fs, path, merged), LOCK_TIMEOUT_S)
+            self._with_pending_lock(lambda: pending.forget(fs, path, merged), LOCK_TIMEOUT_S)
         except (LockTimeout, DeviceUnavailable, OSError) as error:
-            self.shared.logger.warning("path=%r problem=%s: merged rows stay in it", path, error)
+            self.shared.logger.warning(
+                "path=%r problem=%s: merged rows remain in the pending file and will be merged again", path, error
+            )
 
-    def _briefly(self, function: Callable[[], T], timeout_s: float) -> T:
-        """Run a function that touches nothing but the pending file, under the directory's lock."""
+    def _with_pending_lock(self, function: Callable[[], T], timeout_s: float) -> T:
+        """Runs a function that accesses only the pending file, under the directory's lock."""
         shared, location = self.shared, self.location
 
         def run() -> T:
@@ -353,7 +375,7 @@ class Database:
         with shared.gates.held(location.directory, timeout_s):
             return shared.threads.run_short(location.device_path, run)
 
-    # Below: run in a native thread
+    # The following methods run in a native thread.
 
     def _read(
         self,
@@ -363,7 +385,7 @@ class Database:
         may_be_old: bool,
         used: list[str],
     ) -> T:
-        """Raises _NeedsWrite."""
+        """Performs one attempt of read(). Raises _NeedsWrite."""
         if fresh and pending.size(self.location.pending_path):
             raise _NeedsWrite(is_old=False)
         handle = self._open(path, used)
@@ -388,7 +410,7 @@ class Database:
             except BaseException as error:
                 self._put_back(handle, error)
                 raise
-            handle.close()  # The file was replaced before the lock was ours.
+            handle.close()  # The file was replaced before the lock was acquired.
 
     def _open(self, path: str | None, used: list[str]) -> Handle:
         path = path or self.location.current()
@@ -398,7 +420,7 @@ class Database:
         return self.shared.handles.take(path)
 
     def _put_back(self, handle: Handle, error: BaseException) -> None:
-        """Keep a handle that has only met a lock, for the next attempt; close it after any other error."""
+        """Keeps a handle for the next attempt if it only met a lock, and closes it after any other error."""
         if isinstance(error, sqlite3.Error) and is_busy(error) and not handle.connection.in_transaction:
             self.shared.handles.give(handle)
         else:
@@ -408,14 +430,16 @@ class Database:
         for path in self.location.files():
             self.shared.handles.forget(path)
 
-    def _transact(self, handle: Handle, waiting: bytes, function: Callable[[sqlite3.Connection], T]) -> tuple[T, int]:
-        """(the function's value, unreadable records). In the transaction that is open."""
+    def _transact(
+        self, handle: Handle, pending_data: bytes, function: Callable[[sqlite3.Connection], T]
+    ) -> tuple[T, int]:
+        """Completes the open transaction. Returns the function's result and the number of unreadable records."""
         connection, kind = handle.connection, self.shared.kind
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
         try:
             if not handle.is_checked and kind.needs_migration(connection):
                 kind.migrate(connection)
-            rows, skipped = pending.parse(waiting, kind.parse_row)
+            rows, skipped = pending.parse(pending_data, kind.parse_row)
             if rows:
                 kind.merge_rows(connection, rows)
             value = function(connection)
@@ -439,7 +463,7 @@ class Database:
         try:
             os.close(fd)
             _fill(temporary, initialize)
-            # SQLite's handle is closed: reopening the file here releases no lock of it.
+            # SQLite's handle is closed, so opening and closing the file here releases none of SQLite's locks.
             fd = os.open(temporary, os.O_RDONLY)
             try:
                 fs.sync(fd)
@@ -455,8 +479,8 @@ class Database:
         return True
 
 
-def _is_there(path: str) -> bool:
-    """Unlike os.path.exists, this raises the errors of a failing drive."""
+def _exists(path: str) -> bool:
+    """Returns whether a path exists. Unlike os.path.exists, this raises the errors of a failing drive."""
     try:
         os.stat(path)
     except (FileNotFoundError, NotADirectoryError):
@@ -465,7 +489,7 @@ def _is_there(path: str) -> bool:
 
 
 def _fill(path: str, initialize: Callable[[sqlite3.Connection], None]) -> None:
-    """Write a new file without a journal: it has no name yet that anybody would look for."""
+    """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:
         connection.execute("PRAGMA synchronous = OFF")
@@ -478,11 +502,11 @@ def _fill(path: str, initialize: Callable[[sqlite3.Connection], None]) -> None:
 
 
 def _append(database: Database, records: Sequence[bytes]) -> None:
-    """AppendGroups' write: one batch of one database."""
+    """Writes one batch of records to one database's pending file, on behalf of AppendGroups."""
     shared, location = database.shared, database.location
     shared.gates.enter(location.directory, LOCK_TIMEOUT_S)
     try:
-        # Whoever is killed leaves the tail to the thread that may still use it.
+        # If the caller is killed, the tail stays with the thread that may still use it.
         tail = shared.tails.take(location)
         try:
             tail, size_bytes = shared.threads.run_short(
@@ -501,14 +525,14 @@ def _append(database: Database, records: Sequence[bytes]) -> None:
 
 
 def _append_at(fs: Fs, location: Location, tail: Tail | None, records: Sequence[bytes]) -> tuple[Tail, int]:
-    """(the tail to keep, bytes that are pending now). Raises NotFound."""
+    """Returns the tail to keep and the new size of the pending file. Raises NotFound."""
     for _ in range(REOPENED_MAX):
         if tail is None:
             tail = Tail.open(fs, location)
         try:
             size_bytes = tail.append(fs, records, LOCK_TIMEOUT_S)
         except Exception:
-            tail.close()  # Here, or the hub would close it when it drops the error.
+            tail.close()  # Otherwise the event loop would close it when the error is discarded.
             raise
         if size_bytes is not None:
             location.note_change()
@@ -519,11 +543,11 @@ def _append_at(fs: Fs, location: Location, tail: Tail | None, records: Sequence[
 
 
 def _merge(database: Database) -> None:
-    """A file that has grown long is merged now; the writer who made it so does not wait for that."""
+    """Merges a pending file that has grown too long. The writer that made it so does not wait for the merge."""
     shared = database.shared
     try:
         database.flush()
-    except Exception as error:  # The rows are durable; the next reader or writer tries again.
-        shared.logger.error("hash=%s error=%r: pending rows not merged", database.location.hash, error)
+    except Exception as error:  # The rows are durable, and the next reader or writer tries again.
+        shared.logger.error("hash=%s error=%r: the pending rows could not be merged", database.location.hash, error)
     finally:
         shared.merging.discard(database.location.directory)

@@ -1,4 +1,4 @@
-"""What differs between account and container databases, as one value the shared machinery is given."""
+"""The differences between account and container databases, as one value that the shared code receives."""
 
 from __future__ import annotations
 
@@ -10,11 +10,15 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """datadir: location.ACCOUNTS or CONTAINERS. server: the word in logs.
+    """One kind of database: account or container.
 
-    parse_row: a pending record's tuple → a row (raises ValueError or TypeError). merge_rows: rows into an open
-    transaction. needs_migration: whether tables or columns of newer releases are missing. migrate: add them, inside a
-    transaction. stat_table: the table of one row without which a database is broken.
+    datadir: location.ACCOUNTS or location.CONTAINERS.
+    server: The name of the kind in logs.
+    stat_table: The single-row table without which a database counts as corrupt.
+    parse_row: Converts the tuple of a pending record to a row. Raises ValueError or TypeError.
+    merge_rows: Merges rows inside an open transaction.
+    needs_migration: Returns whether tables or columns of newer releases are missing.
+    migrate: Adds those tables and columns inside an open transaction.
     """
 
     datadir: str

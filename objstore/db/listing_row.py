@@ -1,9 +1,9 @@
-"""What a listing shows of an object: the one description of its row.
+"""The single definition of how an object's row appears in a listing.
 
-SQLite itself writes the JSON of each row, in a third of the time that it would take here; text and XML are made of that
-JSON. Python is asked only about rows that need it: a content type with parameters, the true size of a large object that
-stands in one, and an object whose metadata was changed after it was written. A time with an offset needs it not: all
-links to versions have one.
+SQLite builds the JSON of each row, in a third of the time that Python would need. Text and XML listings are derived
+from that JSON. SQLite calls Python only for a content type with parameters, for the true size of a large object (which
+is one such parameter), and for an object whose metadata changed after it was written. A timestamp with an offset is
+handled in SQL, because every link to a version has one.
 """
 
 from __future__ import annotations
@@ -28,21 +28,21 @@ _VALUES = {
         "ELSE listed_time(created_at) END"
     ),
 }
-"""Keys, in Swift's order, and what they show of the columns of `object`."""
+"""The JSON keys in Swift's order, with the SQL expression over the `object` table that gives each value."""
 
 JSON = "json_object({})".format(", ".join(f"'{key}', {value}" for key, value in _VALUES.items()))
-"""The row as JSON: an expression for a SELECT of connections that know the functions below."""
+"""An SQL expression for a row's JSON. The connection needs the functions that add_functions() registers."""
 
 _INTEGER_MAX = (1 << 63) - 1
 
 
 def joined(page: Iterable[tuple[Any, ...] | str]) -> bytes:
-    """The JSON list of a page: rows, whose last column is JSON, and subdirectories."""
+    """Returns the JSON list of a page, which consists of subdirectories and of rows whose last column is JSON."""
     return f"[{','.join([_subdir(item) if isinstance(item, str) else item[-1] for item in page])}]".encode()
 
 
 def item_of(row: ObjectRow) -> dict[str, Any]:
-    """The same item as JSON above, for a row that was merged outside of SQLite."""
+    """Returns the same item as the JSON expression above, for a row that was merged outside of SQLite."""
     return {
         "bytes": _listed_size(row.content_type, row.size),
         "hash": row.etag,
@@ -62,7 +62,7 @@ def _subdir(name: str) -> str:
 
 
 def _listed_size(content_type: str, size: int) -> int:
-    """The true size of a large object, whose own row has the size of its manifest."""
+    """Returns the true size of a large object. The row's own size is that of the manifest."""
     _, text = split_bytes(content_type)
     if text is None or not (text.isascii() and text.isdigit()):
         return size
@@ -71,10 +71,10 @@ def _listed_size(content_type: str, size: int) -> int:
 
 @lru_cache(maxsize=256)
 def _listed_type(content_type: str) -> str:
-    """Without swift_bytes, and without blanks around its semicolons."""
+    """Returns the content type without swift_bytes and without spaces around its semicolons."""
     return ";".join(map(str.strip, parameters_of(split_bytes(content_type)[0])))
 
 
 def _listed_time(created_at: str) -> str:
-    """Of the newest of the three times that a row has when they came apart."""
+    """Returns the metadata timestamp, which is the newest of a row's three, in ISO format."""
     return decode(created_at)[2].isoformat

@@ -1,9 +1,9 @@
-"""Where a database lives on its device, and which files belong to it.
+"""The location of a database on its drive, and the files that belong to it.
 
     <device>/containers/<partition>/<suffix>/<hash>/<hash>.db            the database
-                                                    <hash>_<epoch>.db    its successor while and after sharding
-                                                    <hash>.db.pending    rows not yet merged, whatever the epoch
-                                                    .lock                flock around every change
+                                                    <hash>_<epoch>.db    its successor during and after sharding
+                                                    <hash>.db.pending    rows not yet merged, for any epoch
+                                                    .lock                locked with flock around every change
 
 See doc/formats/names.md and doc/formats/databases.md.
 """
@@ -18,12 +18,17 @@ from objstore.core.hashing import suffix_of
 
 ACCOUNTS = "accounts"
 CONTAINERS = "containers"
-_MOST_FILES = 2  # The retiring database and the fresh one; older leftovers are never read.
+_MOST_FILES = 2  # The retiring database and the fresh one. Older files are never read.
 
 
 @dataclass(frozen=True, slots=True)
 class Location:
-    """device_path: directory of the device. datadir: ACCOUNTS or CONTAINERS. hash: 32 hex digits."""
+    """The paths of one database.
+
+    device_path: The drive's directory.
+    datadir: ACCOUNTS or CONTAINERS.
+    hash: The hash of the name, as 32 hex digits.
+    """
 
     device_path: str
     datadir: str
@@ -42,23 +47,26 @@ class Location:
         object.__setattr__(self, "lock_path", f"{directory}/.lock")
 
     def note_change(self) -> None:
-        """Have the stamp of the partition move (runtime/stamps.py), after a change of the database: while all is quiet
-        daemons look at nothing else. What cannot be noted is found by a patrol."""
+        """Advances the partition's change token (runtime/stamps.py) after a change of the database.
+
+        While a partition is idle, daemons check only its token. If the token cannot be advanced, a scrub finds the
+        change.
+        """
         with suppress(OSError):
             os.utime(f"{self.device_path}/{self.datadir}/{self.partition}")
 
     @property
     def new_path(self) -> str:
-        """The path of a database that is made."""
+        """The path that a newly created database gets."""
         return f"{self.directory}/{self.hash}.db"
 
     def files(self) -> list[str]:
-        """Paths of the database files, oldest first: none, one, or (while sharding) two."""
+        """Returns the paths of the database files, oldest first. There are two during sharding, else at most one."""
         directory = self.directory
         if self.datadir == ACCOUNTS:
             path = f"{directory}/{self.hash}.db"
             try:
-                os.stat(path)  # Not os.path.exists, for which a drive that fails has no such account.
+                os.stat(path)  # os.path.exists would report a failing drive as a missing account.
             except (FileNotFoundError, NotADirectoryError):
                 return []
             return [path]
@@ -71,18 +79,18 @@ class Location:
         return [f"{directory}/{name}" for name in found[-_MOST_FILES:]]
 
     def current(self) -> str | None:
-        """The file that takes changes, or None when there is no database."""
+        """Returns the file that receives changes, or None if there is no database."""
         files = self.files()
         return files[-1] if files else None
 
 
 def device_path_of(path: str) -> str:
-    """The directory of the device that a database file is on."""
+    """Returns the directory of the drive that holds a database file."""
     return path.rsplit("/", 5)[0]
 
 
 def epoch_of(path: str) -> str | None:
-    """The epoch in a file's name, None for a database that never sharded."""
+    """Returns the epoch in a file's name, or None for a database that has never been sharded."""
     stem = os.path.basename(path).removesuffix(".db")
     _, underscore, epoch = stem.partition("_")
     return epoch if underscore else None

@@ -1,7 +1,8 @@
-"""Accounts that a client deleted and that still have containers, and containers of those that are there: what reapers
-look for. Only reads; blocks, for a native thread, where the handles of Database may not be used.
+"""The queries of the reapers: whether an account is deleted, and which containers it has.
 
-Rows that are still pending are not seen: the next pass does. See doc/formats/databases.md.
+These functions only read. They block and open their own connections, because they run in a native thread, where the
+handles of Database may not be used. They do not see pending rows, which the next pass finds. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ class DeletedAccount:
 
 
 class Unreadable(Exception):
-    """A database that cannot be read now, or never again: the auditor's business."""
+    """A database cannot be read, temporarily or permanently. The auditor deals with permanent damage."""
 
 
 def deleted_account(location: Location) -> DeletedAccount | None:
-    """None for one that is not there, or alive. Raises Unreadable."""
+    """Returns the account if it is marked deleted, or None if it is missing or live. Raises UnreadableDatabase."""
     info = _info(location)
     if info is None or info.status != DELETED:
         return None
@@ -44,13 +45,13 @@ def deleted_account(location: Location) -> DeletedAccount | None:
 
 
 def live_account(location: Location) -> str | None:
-    """The name of an account that is there; None where it is not, or is marked deleted. Raises Unreadable."""
+    """Returns the name of a live account, or None if it is missing or deleted. Raises UnreadableDatabase."""
     info = _info(location)
     return None if info is None or info.is_deleted else info.account
 
 
 def _info(location: Location) -> AccountInfo | None:
-    """None for one that is not there. Raises Unreadable."""
+    """Returns the stat row, or None if there is no database. Raises UnreadableDatabase."""
     path = location.current()
     if path is None:
         return None
@@ -62,7 +63,10 @@ def _info(location: Location) -> AccountInfo | None:
 
 
 def containers_of(location: Location) -> Iterator[tuple[str, int]]:
-    """(name, object count as last reported) of the live containers of an account, page by page. Raises Unreadable."""
+    """Yields the name and the last reported object count of each live container, reading one page at a time.
+
+    Raises UnreadableDatabase.
+    """
     marker = ""
     while True:
         path = location.current()

@@ -1,13 +1,16 @@
-"""How two rows of one name become one: pure rules, the same on every replica, in any order of arrival.
+"""Pure rules that merge two rows with the same name, with the same result on every replica.
 
-A container row has three parts with a timestamp each: data (size, etag, deleted), content type, and metadata (only its
-timestamp is in the row). The newer of each part wins alone, so that a POST on one node and a PUT on another both
-survive. The three are kept as one text, `created_at` (core.timestamp.encode). The parameter swift_bytes in a content
-type is the true size of a large object: it belongs to the data. Merging is commutative, associative and idempotent for
-rows that follow the one rule every writer keeps: equal timestamps mean equal content.
+An object's row has three parts, each with its own timestamp: the data (size, etag, deleted), the content type, and the
+metadata, of which the row holds only the timestamp. The newer value of each part wins independently, so a POST on one
+replica and a PUT on another both survive. The three timestamps are stored as one text in `created_at`
+(core.timestamp.encode). The content type parameter swift_bytes is the true size of a large object, and belongs to the
+data. The merge is commutative, associative and idempotent, provided that equal timestamps mean equal content, which
+every writer guarantees.
 
-An account row is what a container last reported. Timestamps only grow; counts are those of the report that came last.
-But what a replica counts that has not heard of the container's deletion does not bring it back.
+A container's row in its account is the container's latest report. Timestamps only increase, and the counts are those of
+the report that arrived last. However, counts from a replica that has missed the container's deletion do not revive the
+container.
+
 See doc/formats/databases.md and doc/formats/names.md.
 """
 
@@ -20,11 +23,12 @@ from objstore.core.timestamp import Timestamp, decode, encode
 
 _PLAIN_LENGTH = 16
 BYTES = "swift_bytes"
-"""Parameter of a content type: the true size of a large object."""
+"""The content type parameter that holds the true size of a large object."""
 
 
 class ObjectRow(NamedTuple):
-    """A row of a container's `object` table, without ROWID. Text timestamps, so that most rows are never decoded."""
+    """A row of a container's `object` table, without its ROWID. Timestamps stay text, so most rows are never
+    decoded."""
 
     name: str
     created_at: str
@@ -36,7 +40,7 @@ class ObjectRow(NamedTuple):
 
 
 class ContainerRow(NamedTuple):
-    """A row of an account's `container` table, without ROWID. None: not known to the sender."""
+    """A row of an account's `container` table, without its ROWID. A field is None if the sender did not know it."""
 
     name: str
     put_timestamp: str | None
@@ -48,9 +52,9 @@ class ContainerRow(NamedTuple):
 
 
 def encoded_times(created_at: str, content_type_time: str | None, meta_time: str | None) -> str:
-    """`created_at` of an update whose parts came apart: X-Timestamp, X-Content-Type-Timestamp, X-Meta-Timestamp.
+    """Encodes X-Timestamp, X-Content-Type-Timestamp and X-Meta-Timestamp as the `created_at` of an update.
 
-    The metadata is as new as the content type where only that is given. Raises InvalidTimestamp.
+    If only the content type has its own timestamp, the metadata gets the same one. Raises InvalidTimestamp.
     """
     if content_type_time is None and meta_time is None:
         return created_at
@@ -63,20 +67,22 @@ def encoded_times(created_at: str, content_type_time: str | None, meta_time: str
 
 
 def merge_object(stored: ObjectRow | None, incoming: ObjectRow) -> ObjectRow | None:
-    """The row to store instead of `stored`, or None when nothing in `incoming` is newer. Both have the same name and
-    policy. Raises InvalidTimestamp."""
+    """Returns the row that replaces `stored`, or None if no part of `incoming` is newer.
+
+    Both rows have the same name and policy. Raises InvalidTimestamp.
+    """
     if stored is None:
         return incoming
     if stored.created_at == incoming.created_at:
         return None
     if len(stored.created_at) == len(incoming.created_at) == _PLAIN_LENGTH:
-        # One timestamp for all three parts on both sides: text order is time order.
+        # Each row has one timestamp for all three parts, so text order is time order.
         return incoming if incoming.created_at > stored.created_at else None
     return _merge_parts(stored, incoming)
 
 
 def merge_objects(rows: Iterable[ObjectRow]) -> dict[tuple[str, int], ObjectRow]:
-    """One row for each (name, policy) of a batch, in order of first appearance. Later rows win by the same rule."""
+    """Merges a batch into one row for each (name, policy), in order of first appearance."""
     merged: dict[tuple[str, int], ObjectRow] = {}
     for row in rows:
         key = (row.name, row.storage_policy_index)
@@ -87,7 +93,7 @@ def merge_objects(rows: Iterable[ObjectRow]) -> dict[tuple[str, int], ObjectRow]
 
 
 def merge_container(stored: ContainerRow | None, incoming: ContainerRow) -> ContainerRow:
-    """The row to store: always a new one, even when nothing changed."""
+    """Returns the row to store. There is always one, even if nothing has changed."""
     old = stored or ContainerRow(incoming.name, "0", "0", 0, 0, 0, 0)
     if old.deleted and _newest(incoming.put_timestamp, incoming.delete_timestamp) < (old.delete_timestamp or "0"):
         incoming = incoming._replace(object_count=None, bytes_used=None)
@@ -108,7 +114,7 @@ def merge_container(stored: ContainerRow | None, incoming: ContainerRow) -> Cont
 
 
 def is_gone(put_timestamp: str, delete_timestamp: str, object_count: int | None) -> bool:
-    """Whether a container with these facts is deleted. Compared as text, like everywhere on disk."""
+    """Returns whether a container with these values is deleted. Timestamps are compared as text, as on disk."""
     return delete_timestamp > put_timestamp and not object_count
 
 
@@ -127,7 +133,7 @@ def _merge_parts(stored: ObjectRow, incoming: ObjectRow) -> ObjectRow | None:
 
 
 def split_bytes(content_type: str) -> tuple[str, str | None]:
-    """(content type without swift_bytes, the value of swift_bytes or None)."""
+    """Returns the content type without swift_bytes, and the value of swift_bytes or None."""
     if BYTES not in content_type:
         return content_type, None
     kept, found = [], None
@@ -141,7 +147,7 @@ def split_bytes(content_type: str) -> tuple[str, str | None]:
 
 
 def parameters_of(content_type: str) -> list[str]:
-    """Pieces between the semicolons that do not stand inside a quoted string."""
+    """Splits a content type at the semicolons that are not inside a quoted string."""
     if '"' not in content_type:
         return content_type.split(";")
     pieces, start, is_quoted, is_escaped = [], 0, False, False

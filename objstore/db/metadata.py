@@ -1,7 +1,7 @@
-"""Metadata of accounts and containers: one JSON column of header name → [value, timestamp].
+"""The metadata of accounts and containers: one JSON column that maps each header name to [value, timestamp].
 
-Names are in title case, values real text. A removed item keeps '' until it is reclaimed, so that the removal reaches
-every replica. The newer timestamp of a name wins, name by name. See doc/formats/databases.md.
+Names are in title case, and values are decoded text. A removed item keeps the value '' until it is reclaimed, so that
+the removal reaches every replica. For each name, the newer timestamp wins. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ Metadata = dict[str, list[str]]
 KEPT_AT_DELETE = frozenset(
     {"x-container-sysmeta-shard-root", "x-container-sysmeta-shard-quoted-root", "x-container-sysmeta-sharding"}
 )
-"""What a deleted container remembers: a shard must still find its root."""
+"""The metadata that survives a container's deletion, because a shard must still be able to find its root."""
 
 
 def parse(text: str | None) -> Metadata:
-    """Of the column's text; '' and None are empty. Raises ValueError when it is something else."""
+    """Parses the column's text. '' and None mean no metadata. Raises ValueError for malformed text."""
     if not text:
         return {}
     found = json.loads(text)
@@ -36,7 +36,7 @@ def text_of(metadata: Metadata) -> str:
 
 
 def merged(current: Metadata, updates: Mapping[str, list[str]]) -> Metadata:
-    """current with every entry of updates that is newer."""
+    """Returns `current` with every newer entry of `updates` applied."""
     result = dict(current)
     for name, (value, timestamp) in updates.items():
         if name not in result or _rank(value, timestamp) > _rank(*result[name]):
@@ -45,33 +45,34 @@ def merged(current: Metadata, updates: Mapping[str, list[str]]) -> Metadata:
 
 
 def stamped(items: Iterable[tuple[str, str]], timestamp: Timestamp) -> Metadata:
-    """Updates that all come from one request."""
+    """Returns the metadata updates of one request, all with its timestamp."""
     return {name: [value, timestamp.internal] for name, value in items}
 
 
 def live(metadata: Metadata) -> Iterator[tuple[str, str]]:
-    """(name, value) of what is set."""
+    """Yields the (name, value) of each item that has not been removed."""
     for name, (value, _) in metadata.items():
         if value != "":
             yield name, value
 
 
 def blanked(metadata: Metadata, timestamp: Timestamp, kept: frozenset[str] = frozenset()) -> Metadata:
-    """Everything removed at a timestamp, but for names of `kept` (lower case): what a deletion leaves."""
+    """Returns the metadata that a deletion leaves: every item is removed, except the lower-case names in `kept`."""
     wiped = {name: ["", timestamp.internal] for name in metadata if name.lower() not in kept}
     return merged(metadata, wiped)
 
 
 def reclaimed(metadata: Metadata, cutoff: Timestamp) -> Metadata:
-    """Without the removals older than cutoff."""
+    """Returns the metadata without the removals that are older than `cutoff`."""
     return {name: entry for name, entry in metadata.items() if entry[0] != "" or entry[1] >= cutoff.internal}
 
 
 def check_limits(metadata: Metadata, prefix: str, limits: Limits) -> None:
-    """Raises BadRequest when what would be stored exceeds the cluster's limits. prefix: x-container-meta- or
-    x-account-meta-.
+    """Raises BadRequest if the metadata to be stored exceeds the cluster's limits.
 
-    The stored set counts, not the request: several requests together must not get past it (CVE-2014-7960).
+    The limits apply to the stored set, so that several requests together cannot exceed them (CVE-2014-7960).
+
+    prefix: x-container-meta- or x-account-meta-.
     """
     count, size_bytes = 0, 0
     for name, value in live(metadata):
@@ -85,8 +86,11 @@ def check_limits(metadata: Metadata, prefix: str, limits: Limits) -> None:
 
 
 def _rank(value: str, timestamp: str) -> tuple[str, bool, str]:
-    """Two proxies may choose one date. Every replica then keeps the same, whichever came first: a removal, or else the
-    greater value."""
+    """Returns the sort key that decides between two entries.
+
+    Two proxies may choose the same timestamp. A removal then wins, or else the greater value, so that all replicas keep
+    the same entry in any order of arrival.
+    """
     return timestamp, value == "", value
 
 

@@ -1,9 +1,8 @@
-"""Rows of a container whose object lies in another storage policy than the container's, and their way to the
-reconciler.
+"""Finds the rows of objects that are stored with another policy than their container's, for the reconciler.
 
-They come about when replicas of one container were made with different policies. The container replicator puts each one
-once into a queue: a container of the account .misplaced_objects, named after the hour of the row, in which the
-reconciler finds where the object is and takes it to where it belongs. See doc/formats/databases.md.
+Such rows arise when replicas of one container were created with different policies. The container replicator adds each
+one to a queue, once. The queue is a container of the account .misplaced_objects that is named after the hour of the
+row. The reconciler reads it and moves each object to the right policy. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -20,14 +19,18 @@ QUEUE_ACCOUNT = ".misplaced_objects"
 QUEUE_POLICY = 0
 AT_ONCE = 1000
 SCAN_ROWS = 100_000
-"""ROWIDs that one read covers. A read that lasts longer than `drive_timeout` takes its drive out of service."""
+"""The number of ROWIDs that one read covers. A read that exceeds `drive_timeout` takes its drive out of service."""
 _HOUR_S = 3600
 _COLUMNS = "name, created_at, size, content_type, etag, deleted, storage_policy_index"
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """rows: at most AT_ONCE, in order of ROWID. through: the ROWID up to which nothing else is misplaced."""
+    """A batch of misplaced rows.
+
+    rows: At most BATCH_ROWS rows, in order of ROWID.
+    through: The ROWID up to which no other row is misplaced.
+    """
 
     account: str
     container: str
@@ -36,7 +39,7 @@ class Found:
 
 
 def misplaced(connection: sqlite3.Connection) -> Found | None:
-    """Rows not queued yet; None when all that there is was looked at."""
+    """Returns the next batch of rows that are not queued yet, or None if all rows have been checked."""
     info = read_info(connection)
     start, last = info.reconciler_sync_point, max_row(connection, "object")
     if start >= last:
@@ -55,13 +58,13 @@ def misplaced(connection: sqlite3.Connection) -> Found | None:
 
 
 def has_other_policies(connection: sqlite3.Connection) -> bool:
-    """Whether there may be misplaced rows: asked first, it costs nothing."""
+    """Returns whether there may be misplaced rows. This check is cheap, so callers make it first."""
     query = "SELECT 1 FROM policy_stat WHERE storage_policy_index != (SELECT storage_policy_index FROM container_info)"
     return connection.execute(f"{query} LIMIT 1").fetchone() is not None
 
 
 def queue_entry(account: str, container: str, row: ObjectRow) -> tuple[str, ObjectRow]:
-    """(container of the queue, the row to put there). Raises InvalidTimestamp."""
+    """Returns the name of the queue container and the row to add to it. Raises InvalidTimestamp."""
     at = max(decode(row.created_at))
     entry = ObjectRow(
         name=f"{row.storage_policy_index}:/{account}/{container}/{row.name}",
@@ -76,7 +79,7 @@ def queue_entry(account: str, container: str, row: ObjectRow) -> tuple[str, Obje
 
 
 def queued(connection: sqlite3.Connection, through: int) -> None:
-    """Note that everything up to a ROWID is in the queue, durably."""
+    """Records that all misplaced rows up to a ROWID are durable in the queue."""
     connection.execute(
         "UPDATE container_info SET reconciler_sync_point = ? WHERE reconciler_sync_point < ?", (through, through)
     )

@@ -1,7 +1,7 @@
-"""Finding the databases of a device: what a daemon walks. Only looks; blocks, for a native thread.
+"""Finds the databases on a drive, for the passes of daemons. All functions only read, block, and run in native threads.
 
-Directories that hold no database (any more) are found too: what was left in them is somebody's to clear. Names that
-are no partition, suffix or hash are passed over. See doc/formats/names.md.
+Directories without a database are included, so that a daemon can remove what is left in them. Names that are not a
+partition, suffix or hash are skipped. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -19,18 +19,21 @@ _HASH = re.compile(r"[0-9a-f]{32}")
 
 
 def partitions(device_path: str, datadir: str) -> list[int]:
-    """Partitions that have a directory, in order."""
+    """Returns the partitions that have a directory, in order."""
     return sorted(int(name) for name in _names(f"{device_path}/{datadir}") if _is_partition(name))
 
 
 def stamps(device_path: str, datadir: str, numbers: Iterable[int], now_s: float) -> list[bytes]:
-    """Of each partition, whether it is there or not (runtime/stamps.py): moves with every change of a database in it,
-    since whoever changes one notes that (Location.note_change). now_s: wall time."""
+    """Returns the change token (runtime/stamps.py) of each partition, whether or not its directory exists.
+
+    A token changes with every change of a database in the partition, because each writer calls Location.note_change().
+    `now_s` is the wall-clock time.
+    """
     return [stamp_of(f"{device_path}/{datadir}/{number}", now_s) for number in numbers]
 
 
 def locations(device_path: str, datadir: str, partition: int) -> Iterator[Location]:
-    """Every database directory of a partition. Lazy."""
+    """Yields every database directory of a partition, lazily."""
     base = f"{device_path}/{datadir}/{partition}"
     for suffix in sorted(_names(base)):
         for name in sorted(_names(f"{base}/{suffix}")):
@@ -39,8 +42,10 @@ def locations(device_path: str, datadir: str, partition: int) -> Iterator[Locati
 
 
 def contents(found: Iterable[Location]) -> bytes:
-    """A digest of what tells the files of these databases from others: names, sizes, times, inodes. The same as long as
-    nobody touches them."""
+    """Returns a digest of these databases' hashes and of their files' inodes, sizes and modification times.
+
+    The digest stays the same until one of the files is modified.
+    """
     seen = [(location.hash, _files(location)) for location in found]
     return hashlib.blake2b(repr(seen).encode(), digest_size=16).digest()
 
@@ -61,7 +66,7 @@ def _is_partition(name: str) -> bool:
 
 
 def _names(directory: str) -> list[str]:
-    """[] for what is no directory, or is just being removed."""
+    """Lists a directory. Returns [] if the path is not a directory, or is being removed."""
     try:
         return os.listdir(directory)
     except (FileNotFoundError, NotADirectoryError):

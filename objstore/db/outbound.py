@@ -1,6 +1,6 @@
-"""What a replica says of itself to the others: its state, its rows in order of ROWID, how far it has followed others.
+"""The data that a replica sends to the others: its state, its rows in order of ROWID, and its sync points.
 
-The counterpart of replica.py, which takes in what others say. Everything here reads inside Database.read, but for
+This is the counterpart of inbound.py, which merges that data. All functions run inside Database.read, except
 snapshot(), which copies the whole file for sending. See doc/formats/databases.md.
 """
 
@@ -22,11 +22,15 @@ _TABLES = {True: ("container", ContainerRow._fields), False: ("object", ObjectRo
 
 @dataclass(frozen=True, slots=True)
 class LocalState:
-    """One consistent view of a database. container: None of an account. policy_index: 0 of an account. Timestamps and
-    metadata as stored. is_deleted: nothing live is in it and it was deleted last. status: of an account.
+    """A consistent view of a database. Timestamps and metadata are in their stored form.
 
-    followed: the argument of merge_syncs: whoever has all these rows has those of the replicas we merged, too.
-    shard_max_row: -1 of an account, and where there never was a range."""
+    container: None for an account.
+    policy_index: 0 for an account.
+    is_deleted: The database has no live rows, and its deletion is newer than its last PUT.
+    status: The status of an account.
+    followed: The argument of merge_syncs. A replica that has all of our rows also has those that we merged from others.
+    shard_max_row: -1 for an account, and for a container that has never had a shard range.
+    """
 
     account: str
     container: str | None
@@ -51,12 +55,13 @@ class LocalState:
 
     @property
     def fingerprint(self) -> tuple[object, ...]:
-        """Changes with everything that another replica would have to be told."""
+        """A value that changes whenever there is something new to replicate."""
         stat = (self.put_timestamp, self.delete_timestamp, self.metadata, self.policy_index, self.status)
         return self.id, self.hash, self.max_row, self.shard_max_row, stat
 
     def sync_arguments(self, with_policy: bool) -> list[Any]:
-        """Of the operation `sync`. with_policy: of containers in clusters with several policies."""
+        """Returns the arguments of the `sync` operation. `with_policy` is for containers if there are several
+        policies."""
         arguments: list[Any] = [
             self.max_row,
             self.hash,
@@ -70,7 +75,7 @@ class LocalState:
 
 
 def local_state(connection: sqlite3.Connection, datadir: str) -> LocalState:
-    """Raises database.MissingStat."""
+    """Reads the state of a database in one transaction. Raises database.MissingStat."""
     with one_moment(connection):
         return _state(connection, datadir == ACCOUNTS)
 
@@ -98,7 +103,7 @@ def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
 
 
 def rows_after(connection: sqlite3.Connection, datadir: str, row_id: int, count: int) -> list[dict[str, Any]]:
-    """At most `count` rows with a higher ROWID, lowest first, as merge_items carries them."""
+    """Returns up to `count` rows above `row_id` in order of ROWID, in the form that merge_items carries."""
     table, columns = _TABLES[datadir == ACCOUNTS]
     names = ("ROWID", *columns)
     found = connection.execute(
@@ -108,27 +113,27 @@ def rows_after(connection: sqlite3.Connection, datadir: str, row_id: int, count:
 
 
 def has_rows(connection: sqlite3.Connection, datadir: str) -> bool:
-    """Whether any row is left, that of something deleted too."""
+    """Returns whether the database has any row, including tombstones."""
     table, _ = _TABLES[datadir == ACCOUNTS]
     return connection.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
 
 
 def pushed(connection: sqlite3.Connection, remote_id: str) -> int:
-    """The highest ROWID known to have been pushed to a replica, -1 for none."""
+    """Returns the highest ROWID that is known to have been pushed to a replica, or -1."""
     return sync_point(connection, remote_id, OUTGOING)
 
 
 def snapshot(source: str, target: str) -> None:
-    """Copy a database file, page by page and as of one moment, to a path where nothing is. Blocks; for a native thread.
+    """Copies a consistent snapshot of a database, page by page, to a new file. Blocks, and runs in a native thread.
 
-    SQLite does the copying: reading the file by other means would drop this process's locks on it when it is closed.
-    Raises sqlite3.Error, Busy, OSError.
+    SQLite makes the copy, because closing any other descriptor of the file would release this process's locks on it.
+    Raises sqlite3.Error, Busy or OSError.
     """
     reader = patiently(lambda: connect(source), time.sleep)
     try:
         writer = connect(target, create=True)
         try:
-            writer.execute("PRAGMA synchronous = OFF")  # Nobody looks for this file after a crash.
+            writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
             patiently(lambda: reader.backup(writer), time.sleep)
         finally:
             writer.close()

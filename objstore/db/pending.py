@@ -1,15 +1,19 @@
-"""The pending file: rows that are durable but not yet in their database.
+"""The format of the pending file, which holds rows that are durable but not yet in their database.
 
-`<hash>.db.pending` stands beside the database. Each record is `:` and the base64 of a pickle (protocol 2) of a tuple:
+`<hash>.db.pending` is in the database's directory. Each record is `:` and the base64 of a pickled tuple (protocol 2):
 
     container  (name, created_at, size, content_type, etag, deleted, policy, content type time, meta time)   6 to 9
     account    (name, put, delete, object_count, bytes_used, deleted, policy)                                 6 or 7
 
-Writers append (tail.py) under flock on `.lock` of the same directory. Whoever needs fresh data begins a transaction,
-reads the file under that lock, merges all records into the database, commits, and takes them out of the file, again
-under the lock; where newer ones follow, `:` is written over them, which is an empty record each. A crash between the
-last two merges the same records twice, which changes nothing. A record cut short by a crash was never acknowledged: it
-is skipped, and the `:` of the next one keeps that whole.
+Writers append (tail.py) under flock on the directory's `.lock`. A merge has these steps:
+
+1. Begin a transaction, and read the file under that lock.
+2. Merge all records into the database, and commit.
+3. Remove the records from the file, again under the lock. If newer records follow, the merged ones are overwritten with
+   `:` characters, each of which is an empty record.
+
+After a crash between steps 2 and 3, the same records are merged twice, which is harmless. A record that a crash has
+truncated was never acknowledged. It is skipped, and the next record stays readable because it begins with `:`.
 """
 
 from __future__ import annotations
@@ -27,21 +31,24 @@ from objstore.db.merge import ContainerRow, ObjectRow, encoded_times
 from objstore.runtime.fs import Fs
 
 PENDING_CAP_BYTES = 131072
-"""A file longer than this is merged by whoever made it so."""
+"""The size above which an append triggers a merge."""
 
 BLANKED_MAX_BYTES = 32768
-"""Committed rows in front of newer ones are overwritten up to here. More are cut off, which takes a new file: its
-syncs, and those of whoever has the old one open, are dearer than reading some blanks again."""
+"""The largest run of committed records that is overwritten in place when newer records follow it.
+
+A longer run is cut off, which requires a new file. For a short run, the syncs of the new file and of the writers that
+have to reopen it would cost more than reading the padding again.
+"""
 
 Row = TypeVar("Row")
 _LATER_ITEMS = (0, None, None)
-"""What a container's record means that ends before them."""
+"""The default values of the optional items at the end of a container's record."""
 _INTEGER_MAX = (1 << 63) - 1
 _PLAIN_TIME = re.compile(r"[0-9]{10}\.[0-9]{5}\Z")
 
 
 def record_of(items: tuple[Any, ...]) -> bytes:
-    """The bytes to append for one tuple."""
+    """Encodes one tuple as a record."""
     return b":" + base64.b64encode(pickles.dumps(items))
 
 
@@ -54,8 +61,10 @@ def container_record(row: ContainerRow) -> bytes:
 
 
 def object_row(items: tuple[Any, ...]) -> ObjectRow:
-    """The row in a record's tuple. Raises ValueError, InvalidTimestamp (a ValueError) or TypeError for any other
-    tuple."""
+    """Converts a record's tuple to an object's row.
+
+    Raises ValueError (which includes InvalidTimestamp) or TypeError for a malformed tuple.
+    """
     count = len(items)
     if not 6 <= count <= 9:
         raise ValueError(f"{count} items")
@@ -75,7 +84,7 @@ def object_row(items: tuple[Any, ...]) -> ObjectRow:
 
 
 def container_row(items: tuple[Any, ...]) -> ContainerRow:
-    """Of a record's tuple; numbers may be text, straight from headers. Raises ValueError or TypeError."""
+    """Converts a record's tuple to a container's row. Numbers may be header text. Raises ValueError or TypeError."""
     if not 6 <= len(items) <= 7:
         raise ValueError(f"{len(items)} items")
     name, put, delete, object_count, bytes_used, deleted = items[:6]
@@ -92,9 +101,9 @@ def container_row(items: tuple[Any, ...]) -> ContainerRow:
 
 
 def parse(data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> tuple[list[Row], int]:
-    """(rows in order of arrival, records that could not be read)."""
+    """Returns the rows in order of arrival, and the number of unreadable records."""
     rows, skipped = [], 0
-    for text in data.lstrip(b":").split(b":"):  # Blanks first: many, and a piece each.
+    for text in data.lstrip(b":").split(b":"):  # Each byte of leading padding would be a piece of its own.
         if not text:
             continue
         try:
@@ -106,7 +115,7 @@ def parse(data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> tuple[list[R
 
 
 def read(path: str) -> bytes:
-    """Everything pending. The caller holds the lock."""
+    """Returns the contents of the pending file. The caller holds the lock."""
     try:
         with open(path, "rb") as file:
             return file.read()
@@ -115,15 +124,15 @@ def read(path: str) -> bytes:
 
 
 def forget(fs: Fs, path: str, merged: bytes) -> None:
-    """Take out what has been committed, which the file began with. The caller holds the lock.
+    """Removes the committed records `merged` from the start of the file. The caller holds the lock.
 
-    Rows that came meanwhile were acknowledged: nothing of them is written again in place.
+    Records that were appended meanwhile have been acknowledged, so they are never rewritten in place.
     """
     found = read(path)
     if not merged or not found.startswith(merged):
         return
     if found != merged and len(merged) > BLANKED_MAX_BYTES:
-        # A new file, which writers find by its name (tail.py).
+        # Writers notice the new file by its name (tail.py).
         fs.replace_file(path, found[len(merged) :], mode=0o600, suffix=".tmp")
         return
     fd = os.open(path, os.O_WRONLY)
@@ -137,7 +146,7 @@ def forget(fs: Fs, path: str, merged: bytes) -> None:
 
 
 def size(path: str) -> int:
-    """Bytes pending, 0 when there is no file. Asked without the lock: a hint."""
+    """Returns the size of the pending file, or 0 if there is none. The lock is not taken, so this is only a hint."""
     try:
         return os.stat(path).st_size
     except FileNotFoundError:
@@ -145,16 +154,18 @@ def size(path: str) -> int:
 
 
 def checked_text(value: Any) -> str:
-    """Raises TypeError or ValueError (UnicodeEncodeError) for what SQLite cannot hold as text."""
+    """Returns the value if SQLite can store it as text. Raises TypeError or ValueError (UnicodeEncodeError)."""
     if not isinstance(value, str):
         raise TypeError(f"{value!r} is not text")
-    value.encode()  # Lone surrogates have no UTF-8: they would fail in the middle of a merge.
+    value.encode()  # Lone surrogates cannot be encoded as UTF-8, and would fail in the middle of a merge.
     return value
 
 
 def checked_number(value: Any) -> int:
-    """A number, or text that is one. Raises TypeError or ValueError for what SQLite cannot hold: such a row would fail
-    every merge of the file it waits in."""
+    """Converts a number or its text to an int.
+
+    Raises TypeError or ValueError if SQLite cannot store it, because such a row would fail every merge of its file.
+    """
     number = int(value)
     if not -_INTEGER_MAX <= number <= _INTEGER_MAX:
         raise ValueError(f"{value!r} is out of range")
@@ -162,7 +173,7 @@ def checked_number(value: Any) -> int:
 
 
 def checked_time(value: Any) -> str:
-    """A created_at that merge rules can read. Raises TypeError or InvalidTimestamp."""
+    """Returns the value if it is a valid created_at. Raises TypeError or InvalidTimestamp."""
     if not isinstance(value, str):
         raise TypeError(f"{value!r} is not text")
     if _PLAIN_TIME.match(value) is None:

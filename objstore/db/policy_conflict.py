@@ -1,7 +1,7 @@
-"""Which storage policy wins when two replicas of a container were made with different ones.
-See doc/formats/databases.md.
+"""Decides which storage policy wins when two replicas of a container were created with different ones.
 
-The answer depends on both replicas' facts alone, so that both sides come to the same one.
+The result depends only on the state of the two replicas, so both sides reach the same one. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """One replica's facts about its policy. Timestamps as stored."""
+    """The state of one replica that matters for the choice of policy. Timestamps are in their stored form."""
 
     policy_index: int
     put_timestamp: str
@@ -25,19 +25,19 @@ class Claim:
 
     @property
     def is_recreated(self) -> bool:
-        """Deleted once, and put again since."""
+        """Whether the container was deleted and has been created again."""
         return self.put_timestamp > self.delete_timestamp > "0000000000.00000"
 
 
 def winner(ours: Claim, theirs: Claim) -> Claim:
-    """The claim whose policy both adopt."""
+    """Returns the claim whose policy both replicas adopt."""
     if ours.is_deleted != theirs.is_deleted:
         return theirs if ours.is_deleted else ours
     if ours.is_deleted:
         return max(ours, theirs, key=lambda claim: claim.status_changed_at)
     if ours.is_recreated != theirs.is_recreated:
         recreated, other = (ours, theirs) if ours.is_recreated else (theirs, ours)
-        # A recreation that the other side's deletion came after was undone: it decides nothing.
+        # A re-creation does not count if the other replica has a later deletion.
         if recreated.put_timestamp > other.delete_timestamp:
             return recreated
     return min(ours, theirs, key=lambda claim: claim.status_changed_at)

@@ -1,6 +1,7 @@
-"""Taking a broken database out of service: its directory moves to <device>/quarantined/, where nobody reads it.
+"""Quarantine of a corrupt database: its directory moves to <device>/quarantined/, where no server reads it.
 
-Nothing is deleted, so an operator can look; the replicator then brings a whole copy. See doc/formats/databases.md.
+Nothing is deleted, so an operator can inspect the files. Replication then restores a complete copy. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from objstore.runtime.fs import Fs
 
 
 def quarantine(fs: Fs, location: Location) -> str | None:
-    """Move a database's directory away, durably; its new path, or None when somebody else already did."""
+    """Moves a database's directory durably. Returns the new path, or None if another process has already moved it."""
     target_parent = f"{location.device_path}/quarantined/{location.datadir}"
     fs.make_directories(target_parent)
     target = f"{target_parent}/{location.hash}"

@@ -1,12 +1,12 @@
-"""Forgetting what was deleted long ago: rows, metadata, shard ranges, and sync points of replicas that are no more.
+"""Removes old tombstones of rows, metadata and shard ranges, and the sync points of replicas that no longer exist.
 
-A deletion stays as a row, or as an empty value, so that it reaches every replica and wins over what is older there.
-After reclaim_age every replica has had its chance, and the replicator calls reclaim(). The age must be the same on all
-nodes: where one forgets a deletion that another never saw, the deleted object comes back.
+A deletion is kept as a row or as an empty value, so that it reaches every replica and overrides older data there. After
+reclaim_age, every replica has had time to receive it, and the replicator calls reclaim(). The age must be the same on
+all nodes. If one node reclaims a deletion that another never received, the deleted object reappears.
 
-Nothing is forgotten for any other reason than its own timestamp. Rows go in pages, each a transaction of its own and
-only where there is something in it, so that a database is never locked for long, and costs a read when there is
-nothing to do. A run that is cut off leaves the rest to the next one. See doc/formats/databases.md.
+An entry is reclaimed only because of its own timestamp. Rows are removed in pages, with one transaction for each page
+that has old rows. A database is therefore never locked for long, and is only read if there is nothing to remove. The
+next run continues the work of an interrupted one. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.sync_points import forget_sync_points, has_idle_sync_points
 
 PAGE_ROWS = 5000
-"""Deleted rows looked at in one read, at most so many removed in one transaction."""
+"""The number of tombstones that one read examines, and so the number that one transaction removes."""
 
 _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
 _ROWS = {ACCOUNTS: ("container", "delete_timestamp"), CONTAINERS: ("object", "created_at")}
@@ -32,24 +32,27 @@ _ROWS = {ACCOUNTS: ("container", "delete_timestamp"), CONTAINERS: ("object", "cr
 
 @dataclass(frozen=True, slots=True)
 class Cutoffs:
-    """Deletions before `deleted` are forgotten; deleted shard ranges, and sync points that have been idle, before
-    `idle`."""
+    """The ages at which entries are reclaimed.
+
+    deleted: Tombstones of rows and metadata are removed if they are older than this.
+    idle: Deleted shard ranges and idle sync points are removed if they are older than this.
+    """
 
     deleted: Timestamp
     idle: Timestamp
 
     @classmethod
     def of(cls, now: Timestamp, reclaim_age_s: float) -> Cutoffs:
-        """Raises ValueError for an age below 0."""
+        """Computes the cutoffs at a given time. Raises ValueError for a negative age."""
         if reclaim_age_s < 0:
-            raise ValueError(f"a reclaim age of {reclaim_age_s} s")
+            raise ValueError(f"the reclaim age is {reclaim_age_s} s: expected 0 or more")
         ticks = round(reclaim_age_s * TICKS_PER_SECOND)
         return cls(Timestamp(max(now.ticks - ticks, 0)), Timestamp(max(now.ticks - 2 * ticks, 0)))
 
 
 @dataclass(frozen=True, slots=True)
 class _Page:
-    """Names after `after`, up to and with `last` (None: to the end)."""
+    """The names after `after`, up to and including `last`. If `last` is None, the page extends to the end."""
 
     after: str
     last: str | None
@@ -57,25 +60,26 @@ class _Page:
 
 
 def reclaim(database: Database, now: Timestamp, reclaim_age_s: float, *, page_rows: int = PAGE_ROWS) -> int:
-    """Forget what is older; how many rows. It looks at every deleted row: not for every request.
+    """Removes the entries that are older than the reclaim age, and returns the number of removed rows.
 
-    Raises NotFound, Corrupt, LockTimeout, InsufficientStorage; ValueError for metadata that nobody can read.
+    This reads every tombstone, so it is too expensive for a request. Raises NotFound, Corrupt, LockTimeout or
+    InsufficientStorage, and ValueError for malformed metadata.
     """
-    facts: dict[str, Any] = {"datadir": database.location.datadir, "cutoffs": Cutoffs.of(now, reclaim_age_s)}
+    arguments: dict[str, Any] = {"datadir": database.location.datadir, "cutoffs": Cutoffs.of(now, reclaim_age_s)}
     row_count, page = 0, _Page("", "", False)
     if _keeps_tombstones(database):
         page = _Page("", None, False)
     while page.last is not None:
-        page = database.read(partial(_page, **facts, after=page.last, rows=page_rows), fresh=False)
+        page = database.read(partial(_page, **arguments, after=page.last, rows=page_rows), fresh=False)
         if page.has_old:
-            row_count += database.write(partial(_purge, **facts, page=page))
-    if database.read(partial(_has_more, **facts), fresh=False):
-        database.write(partial(_reclaim_more, **facts))
+            row_count += database.write(partial(_purge, **arguments, page=page))
+    if database.read(partial(_has_more, **arguments), fresh=False):
+        database.write(partial(_reclaim_more, **arguments))
     return row_count
 
 
 def _keeps_tombstones(database: Database) -> bool:
-    """Until sharding has finished, a tombstone may be all that hides an older row in a retiring database."""
+    """Returns True until sharding has finished: a tombstone may be all that hides a row of a retiring database."""
     location = database.location
     if location.datadir != CONTAINERS:
         return False
@@ -83,7 +87,7 @@ def _keeps_tombstones(database: Database) -> bool:
 
 
 def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
-    """The next rows by name. All rows of a name (it may have one in each policy) are in one page."""
+    """Reads the next page of tombstones by name. The rows of one name, one for each policy, belong to the same page."""
     table, column = _ROWS[datadir]
     found = connection.execute(
         f"SELECT name, {column} < ? FROM {table} WHERE deleted = 1 AND name > ? ORDER BY name LIMIT ?",
@@ -102,7 +106,7 @@ def _purge(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, page:
 
 
 def _has_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) -> bool:
-    """Whether there is anything but rows to forget."""
+    """Returns whether there is metadata, a sync point or a shard range to reclaim."""
     metadata = _metadata(connection, datadir)
     return (
         len(meta.reclaimed(metadata, cutoffs.deleted)) < len(metadata)

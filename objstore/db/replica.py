@@ -1,6 +1,7 @@
-"""What a replica does with what another one sends: timestamps, metadata, rows, whole files. Both kinds of database.
+"""Merges the timestamps, metadata, rows and whole files that another replica sends, for both kinds of database.
 
-All of it runs inside a transaction (Database.write) or on a file nobody has open yet. See doc/formats/databases.md.
+The functions run inside a transaction (Database.write), or on a file that no other connection has opened yet. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ T = TypeVar("T")
 
 
 def take_over(connection: sqlite3.Connection, datadir: str, remote: State, now: str) -> None:
-    """Merge a remote replica's timestamps, metadata and policy into ours; of equal rows, note that we have its."""
+    """Merges a remote replica's timestamps, metadata and policy. If its rows equal ours, raises its sync point."""
     before = _info(connection, datadir)
     _merge_timestamps(connection, datadir, remote, now)
     known = meta.parse(before.metadata)
@@ -42,13 +43,14 @@ def take_over(connection: sqlite3.Connection, datadir: str, remote: State, now: 
         if datadir == CONTAINERS:
             container.restart_sync(connection, known, merged)
     if datadir == CONTAINERS:
-        _settle_policy(connection, remote, now)
+        _resolve_policy(connection, remote, now)
     if before.hash == remote.hash:
         raise_sync_points(connection, [(remote.id, remote.max_row)])
 
 
 def is_behind(connection: sqlite3.Connection, datadir: str, remote: State) -> bool:
-    """Whether take_over() would change anything. Most replicas agree most of the time: then nothing is written."""
+    """Returns whether merge_remote_state() would change anything. Replicas usually agree, and then nothing is
+    written."""
     ours = _info(connection, datadir)
     known = meta.parse(ours.metadata)
     return (
@@ -62,7 +64,7 @@ def is_behind(connection: sqlite3.Connection, datadir: str, remote: State) -> bo
 
 
 def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_state: str) -> dict[str, Any]:
-    """Our own state, as the reply of `sync` to the replica of that id."""
+    """Returns the local state as the response to a `sync` from the replica with the id `remote_id`."""
     reply: dict[str, Any] = {
         **_info(connection, datadir)._asdict(),
         "max_row": max_row(connection, _ROWS[datadir]),
@@ -80,7 +82,7 @@ def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_
 
 
 def renew(connection: sqlite3.Connection, datadir: str, device: str) -> None:
-    """Make a copied file a replica of its own: a new id, and all the sender had counts as merged from it."""
+    """Turns a copied file into a replica of its own: it gets a new id, and all of the sender's rows count as merged."""
     stat = _STAT[datadir]
     row = connection.execute(f"SELECT id FROM {stat}").fetchone()
     if row is None:
@@ -95,7 +97,7 @@ def renew(connection: sqlite3.Connection, datadir: str, device: str) -> None:
 
 
 def absorb(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, now: str, after: int) -> None:
-    """Merge another replica's file (`other`, only read) into this one; of its rows those with a ROWID above `after`."""
+    """Merges another replica's file into this one. `other` is only read, and only its rows above ROWID `after`."""
     theirs = _info(other, datadir)
     points = sync_points(other, INCOMING)
     remote = State(
@@ -119,7 +121,7 @@ def absorb(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: s
 
 
 def _absorb_rows(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, after: int) -> int:
-    """The last ROWID. Read in pieces, so that nobody who writes there waits for long."""
+    """Merges the rows above `after` and returns the last ROWID. Reads in batches, so that writers never wait long."""
     kind: type[ContainerRow] | type[ObjectRow] = ContainerRow if datadir == ACCOUNTS else ObjectRow
     merge: Any = merge_container_rows if datadir == ACCOUNTS else merge_object_rows
     query = f"SELECT ROWID, {', '.join(kind._fields)} FROM {_ROWS[datadir]} WHERE ROWID > ? ORDER BY ROWID LIMIT ?"
@@ -130,8 +132,11 @@ def _absorb_rows(connection: sqlite3.Connection, other: sqlite3.Connection, data
 
 
 def install(database: Database, arrived: str, final_name: str | None) -> bool:
-    """complete_rsync: a file that was copied to the device's tmp/ becomes the database. False: there is one already,
-    or no such file. Runs in native threads; durable when it returns."""
+    """Implements complete_rsync: a file that was copied to the drive's tmp/ becomes the database.
+
+    Returns False if the database already exists or the file is missing. The work runs in native threads, and is durable
+    on return.
+    """
     location, fs = database.location, database.shared.fs
     if database.exists or not database.look(os.path.isfile, arrived):
         return False
@@ -143,7 +148,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
         except sqlite3.OperationalError:
             if os.path.exists(arrived):
                 raise
-            return False  # The disk was taken away since we looked.
+            return False  # The drive was removed after the check above.
         fs.make_directories(location.directory)
         return True
 
@@ -157,9 +162,11 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
 
 
 def install_merged(database: Database, arrived: str, now: str) -> bool:
-    """rsync_then_merge: what the database has is merged into a file that was copied to tmp/, which then replaces it.
+    """Implements rsync_then_merge: merges the database into a file in tmp/, which then replaces the database.
 
-    Nearly all of it beforehand: others write meanwhile, and wait only for what they have written to be merged, too."""
+    Most rows are merged without the lock. Concurrent writers wait only while the rows that they added meanwhile are
+    merged.
+    """
     location, fs = database.location, database.shared.fs
     database.flush()
     current = database.current()
@@ -188,10 +195,10 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
 
 def _change_file(fs: Fs, path: str, change: Callable[[sqlite3.Connection], T]) -> T:
-    """One transaction on a file that is nobody's yet, then fsync."""
+    """Runs one transaction on a file that is not in use yet, and then syncs the file."""
     connection = connect(path)
     try:
-        # The file of a peer may say otherwise of itself; ours rest so that the file alone is the database.
+        # A peer's file may use another journal mode. With this one, the file alone is the whole database.
         connection.execute("PRAGMA journal_mode = DELETE")
         connection.execute("BEGIN IMMEDIATE")
         value = change(connection)
@@ -211,7 +218,8 @@ def _info(connection: sqlite3.Connection, datadir: str) -> Any:
 
 
 def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: State, now: str) -> None:
-    """The oldest creation, the newest put and delete; a replica that thereby comes or goes says since when."""
+    """Keeps the oldest creation and the newest PUT and DELETE, and records the time if the status changes as a
+    result."""
     stat = _STAT[datadir]
     was_deleted = _info(connection, datadir).is_deleted
     connection.execute(
@@ -222,8 +230,8 @@ def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: Stat
     if _info(connection, datadir).is_deleted != was_deleted:
         connection.execute(f"UPDATE {stat} SET status_changed_at = ?", (now,))
     if datadir == ACCOUNTS:
-        # Only a DELETE sets the delete timestamp of an account: one that was away when it came hears of it here, also
-        # while it still has containers, and its reaper does its share.
+        # Only a DELETE sets an account's delete timestamp. A replica that missed the DELETE is marked deleted here,
+        # even if it still has containers, so that its reaper does its share of the work.
         connection.execute(
             "UPDATE account_stat SET status = ?, status_changed_at = delete_timestamp "
             "WHERE status != ? AND delete_timestamp > put_timestamp",
@@ -231,7 +239,7 @@ def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: Stat
         )
 
 
-def _settle_policy(connection: sqlite3.Connection, remote: State, now: str) -> None:
+def _resolve_policy(connection: sqlite3.Connection, remote: State, now: str) -> None:
     if remote.policy_index is None or remote.status_changed_at is None:
         return
     info = container.read_info(connection)

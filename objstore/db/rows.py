@@ -1,7 +1,7 @@
-"""Rows into the tables: the merge rules applied to what is stored, inside a transaction that the caller owns.
+"""Applies the merge rules (merge.py) to the stored rows, inside the caller's transaction.
 
-Rows are deleted and inserted, never updated; what loses is not touched, so that merging the same rows again changes
-nothing in a container (an account's rows always move).
+Rows are deleted and inserted, never updated. In a container, a row is not touched unless the incoming one wins, so
+merging the same rows again changes nothing. In an account, a merged row always gets a new ROWID.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from objstore.db.connection import chexor_all
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
 
 MANY = 100
-"""New rows from which on they are counted together: the trigger takes three times as long for a row as inserting it."""
+"""The number of new rows from which they are counted in bulk. The trigger takes three times as long as the insert."""
 
 _NAMES_PER_QUERY = 500
 _COUNTING = "object_insert_policy_stat"
@@ -28,10 +28,10 @@ _SELECT_OBJECTS = (
 _OBJECT_INTO = "INSERT INTO object (name, created_at, size, content_type, etag, deleted, storage_policy_index) VALUES "
 _OBJECT_VALUES = "(?, ?, ?, ?, ?, ?, ?)"
 _INSERT_OBJECT = _OBJECT_INTO + _OBJECT_VALUES
-_AT_ONCE = 50
-"""Rows of one statement. For each the interpreter's lock is fought for once; the gain per row ends at about so many."""
+_ROWS_PER_STATEMENT = 50
+"""The number of rows in one statement. Each statement contends for the GIL once, and larger ones gain little more."""
 
-_INSERT_OBJECTS = _OBJECT_INTO + ", ".join([_OBJECT_VALUES] * _AT_ONCE)
+_INSERT_OBJECTS = _OBJECT_INTO + ", ".join([_OBJECT_VALUES] * _ROWS_PER_STATEMENT)
 _SELECT_CONTAINERS = (
     "SELECT name, put_timestamp, delete_timestamp, object_count, bytes_used, deleted, storage_policy_index, ROWID "
     "FROM container WHERE deleted IN (0, 1) AND name IN ({})"
@@ -43,7 +43,7 @@ _INSERT_CONTAINER = (
 
 
 def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
-    """Rows of a container, in order of arrival."""
+    """Merges object rows, given in order of arrival, into a container's table."""
     incoming = merge_objects(rows)
     stored: dict[tuple[str, int], ObjectRow] = {}
     row_ids: dict[tuple[str, int], list[tuple[int]]] = {}
@@ -52,14 +52,14 @@ def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow])
         key = (row.name, row.storage_policy_index)
         stored[key] = row
         row_ids.setdefault(key, []).append((row_id,))
-    gone: list[tuple[int]] = []
+    replaced: list[tuple[int]] = []
     new: list[ObjectRow] = []
     for key, row in incoming.items():
         winner = _winner(stored.get(key), row)
         if winner is not None:
-            gone += row_ids.get(key, ())
+            replaced += row_ids.get(key, ())
             new.append(winner)
-    connection.executemany("DELETE FROM object WHERE ROWID = ?", gone)
+    connection.executemany("DELETE FROM object WHERE ROWID = ?", replaced)
     if len(new) < MANY:
         connection.executemany(_INSERT_OBJECT, new)
     else:
@@ -67,38 +67,41 @@ def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow])
 
 
 def merge_container_rows(connection: sqlite3.Connection, rows: Sequence[ContainerRow]) -> None:
-    """Rows of an account, in order of arrival."""
+    """Merges container rows, given in order of arrival, into an account's table."""
     merged: dict[str, ContainerRow] = {}
-    gone: list[tuple[int]] = []
+    replaced: list[tuple[int]] = []
     for *fields, row_id in _stored(connection, _SELECT_CONTAINERS, [row.name for row in rows]):
         row = ContainerRow(*fields)
         merged[row.name] = row
-        gone.append((row_id,))
+        replaced.append((row_id,))
     new: dict[str, ContainerRow] = {}
     for row in rows:
         new[row.name] = merged[row.name] = merge_container(merged.get(row.name), row)
-    connection.executemany("DELETE FROM container WHERE ROWID = ?", gone)
+    connection.executemany("DELETE FROM container WHERE ROWID = ?", replaced)
     connection.executemany(_INSERT_CONTAINER, list(new.values()))
 
 
 def _insert_many(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
-    """Insert without the trigger that counts, and do its work here once. It is away within the caller's transaction
-    alone: nobody else ever sees the table without it, and it comes back as it was written.
+    """Inserts rows without the counting trigger, and updates the counts and the hash once.
 
-    What Python does for a row stands beside its statement, not after all of them: while SQLite works, the thread that
-    answers clients has the interpreter's lock, and it gets it within a fraction of a millisecond."""
+    The trigger is dropped and restored unchanged within the caller's transaction, so no other connection sees the table
+    without it.
+
+    The Python work for each batch is done next to its statement, not after all statements. While SQLite works, it
+    releases the GIL, so the thread that serves clients gets the GIL within a fraction of a millisecond.
+    """
     (trigger,) = connection.execute("SELECT sql FROM sqlite_master WHERE name = ?", (_COUNTING,)).fetchone()
     connection.execute(f"DROP TRIGGER {_COUNTING}")
     (total,) = connection.execute("SELECT hash FROM container_info").fetchone()
     usage: dict[int, tuple[int, int]] = {}
-    for start in range(0, len(rows), _AT_ONCE):
-        some = rows[start : start + _AT_ONCE]
-        if len(some) == _AT_ONCE:
-            connection.execute(_INSERT_OBJECTS, list(chain.from_iterable(some)))
+    for start in range(0, len(rows), _ROWS_PER_STATEMENT):
+        batch = rows[start : start + _ROWS_PER_STATEMENT]
+        if len(batch) == _ROWS_PER_STATEMENT:
+            connection.execute(_INSERT_OBJECTS, list(chain.from_iterable(batch)))
         else:
-            connection.executemany(_INSERT_OBJECT, some)
-        total = chexor_all(total, [(row.name, row.created_at) for row in some])
-        for row in some:
+            connection.executemany(_INSERT_OBJECT, batch)
+        total = chexor_all(total, [(row.name, row.created_at) for row in batch])
+        for row in batch:
             count, size = usage.get(row.storage_policy_index, (0, 0))
             usage[row.storage_policy_index] = count + 1 - row.deleted, size + row.size
     connection.execute(trigger)
@@ -116,12 +119,12 @@ def _winner(stored: ObjectRow | None, incoming: ObjectRow) -> ObjectRow | None:
     try:
         return merge_object(stored, incoming)
     except InvalidTimestamp:
-        # What comes in was checked; a stored time that nobody can read must not block the whole database.
+        # Incoming rows have been validated. A malformed stored timestamp must not block the whole database.
         return incoming
 
 
 def _stored(connection: sqlite3.Connection, query: str, names: Sequence[str]) -> Iterator[tuple[Any, ...]]:
-    wanted = list(dict.fromkeys(names))
-    for start in range(0, len(wanted), _NAMES_PER_QUERY):
-        chunk = wanted[start : start + _NAMES_PER_QUERY]
+    distinct = list(dict.fromkeys(names))
+    for start in range(0, len(distinct), _NAMES_PER_QUERY):
+        chunk = distinct[start : start + _NAMES_PER_QUERY]
         yield from connection.execute(query.format(",".join("?" * len(chunk))), chunk)

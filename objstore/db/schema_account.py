@@ -1,7 +1,7 @@
-"""The tables of an account database, and how to bring older ones up to them. See doc/formats/databases.md.
+"""The schema of an account database, and the migration of older schemas. See doc/formats/databases.md.
 
-Rows of `container` are never updated (a trigger forbids it): they are deleted and inserted anew, so that ROWID, the
-cursor of replication, grows with every change. Triggers keep the counts and the replication hash.
+A trigger forbids updates of the `container` table. Rows are deleted and inserted again, so that the ROWID, which
+replication uses as its cursor, increases with every change. Triggers maintain the counts and the replication hash.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ def needs_migration(connection: sqlite3.Connection) -> bool:
 
 
 def migrate(connection: sqlite3.Connection) -> None:
-    """Bring a database of an older release up to date, inside a transaction."""
+    """Migrates a database of an older release, inside a transaction."""
     if "metadata" not in columns(connection, "account_stat"):
         connection.execute("ALTER TABLE account_stat ADD COLUMN metadata TEXT DEFAULT ''")
     if "storage_policy_index" not in columns(connection, "container"):
@@ -89,7 +89,7 @@ def migrate(connection: sqlite3.Connection) -> None:
 
 
 def columns(connection: sqlite3.Connection, table: str) -> frozenset[str]:
-    """Names of a table's columns; empty when there is no such table."""
+    """Returns the names of a table's columns, or an empty set if the table does not exist."""
     return frozenset(row[1] for row in connection.execute(f"PRAGMA table_info({table})"))
 
 
@@ -99,7 +99,7 @@ def _has_index(connection: sqlite3.Connection) -> bool:
 
 
 def _rebuild_policy_stat(connection: sqlite3.Connection) -> None:
-    """Counts by policy, from the rows themselves: exact, whatever was there before."""
+    """Recreates the counts by policy from the rows, so that they are exact regardless of their previous values."""
     for name in ("container_insert_ps", "container_delete_ps"):
         connection.execute(f"DROP TRIGGER IF EXISTS {name}")
     connection.execute("DROP TABLE IF EXISTS policy_stat")

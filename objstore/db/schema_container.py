@@ -1,7 +1,8 @@
-"""The tables of a container database, and how to bring older ones up to them. See doc/formats/databases.md.
+"""The schema of a container database, and the migration of older schemas. See doc/formats/databases.md.
 
-Rows of `object` are never updated (a trigger forbids it): they are deleted and inserted anew, so that ROWID, the cursor
-of replication, grows with every change. Triggers keep the counts of each storage policy and the replication hash.
+A trigger forbids updates of the `object` table. Rows are deleted and inserted again, so that the ROWID, which
+replication uses as its cursor, increases with every change. Triggers maintain the counts of each storage policy and the
+replication hash.
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ def needs_migration(connection: sqlite3.Connection) -> bool:
 
 
 def migrate(connection: sqlite3.Connection) -> None:
-    """Bring a database of an older release up to date, inside a transaction."""
+    """Migrates a database of an older release, inside a transaction."""
     if "storage_policy_index" not in columns(connection, "object"):
         connection.execute("ALTER TABLE object ADD COLUMN storage_policy_index INTEGER DEFAULT 0")
     if not columns(connection, "container_info"):
@@ -139,7 +140,7 @@ def _create_shard_range(connection: sqlite3.Connection) -> None:
 
 
 def _split_stat_table(connection: sqlite3.Connection) -> None:
-    """From before storage policies: the table container_stat becomes container_info, policy_stat and a view."""
+    """Splits the container_stat table, which predates storage policies, into container_info, policy_stat and a view."""
     present = columns(connection, "container_stat")
     for name, kind in _ADDED_TO_STAT:
         if name not in present:

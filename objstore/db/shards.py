@@ -1,5 +1,6 @@
-"""The table of shard ranges (wire/shard_range.py), and how two reports of one range merge: part by part the newer
-timestamp wins, and of two states of one time the higher.
+"""The table of shard ranges (wire/shard_range.py), and the rules that merge two reports of one range.
+
+For each part of a range, the newer timestamp wins. Of two states with the same timestamp, the higher one wins.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _IS_RECLAIMABLE = f"deleted = 1 AND timestamp < ? AND name != {_OWN_NAME}"
 
 
 def merge_shard(stored: ShardRange | None, incoming: ShardRange) -> ShardRange:
-    """The range two reports of one name make together."""
+    """Merges two reports of the range with one name."""
     if stored is None or incoming.timestamp > stored.timestamp:
         return incoming
     if incoming.timestamp < stored.timestamp:
@@ -42,31 +43,31 @@ def merge_shard(stored: ShardRange | None, incoming: ShardRange) -> ShardRange:
         state_timestamp=state.state_timestamp,
         epoch=state.epoch,
     )
-    # "reported" stays true only for exactly what was reported to the root.
+    # "reported" stays true only if the result is exactly what was reported to the root.
     reported = [side.reported for side in (stored, incoming) if _reportable(side) == _reportable(result)]
     return result._replace(reported=max(reported, default=0))
 
 
 def filled(ranges: Sequence[ShardRange], own: ShardRange | None, after: str, before: str) -> list[ShardRange]:
-    """Ranges in order, and where they end short of what was asked for, the container's own range for the rest."""
+    """Returns the ordered ranges, followed by the container's own range for any requested names beyond the last one."""
     if own is None:
         return list(ranges)
     last = ranges[-1].upper if ranges else max(own.lower, after)
     if ranges and not last:
         return list(ranges)
-    wanted = min(filter(None, (own.upper, before)), default="")
-    if wanted and wanted <= last:
+    end = min(filter(None, (own.upper, before)), default="")
+    if end and end <= last:
         return list(ranges)
     return [*ranges, own._replace(lower=last)]
 
 
 def is_root(info: Any) -> bool:
-    """Whether a container (its ContainerInfo) is no shard of another one."""
+    """Returns whether a container, given by its ContainerStat, is not a shard of another container."""
     return bool(root_of(info) == info.path)
 
 
 def root_of(info: Any) -> str:
-    """account/container of the root of a container (its ContainerInfo); its own path if it is no shard."""
+    """Returns account/container of a shard's root, or the container's own path if it is not a shard."""
     path: str = info.path
     if "-Shard-" not in (info.metadata or ""):
         return path
@@ -84,7 +85,7 @@ def root_of(info: Any) -> str:
 def read_ranges(
     connection: sqlite3.Connection, *, with_deleted: bool = False, with_own: bool = False
 ) -> list[ShardRange]:
-    """Ranges in order. The own range only on demand."""
+    """Returns the ranges in order. The container's own range is included only if `with_own` is true."""
     conditions = [] if with_deleted else ["deleted = 0"]
     if not with_own:
         conditions.append(f"name != {_OWN_NAME}")
@@ -94,27 +95,28 @@ def read_ranges(
 
 
 def own_range(connection: sqlite3.Connection) -> ShardRange | None:
-    """The container's own range, None when it was never stored."""
+    """Returns the container's own range, or None if it has never been stored."""
     row = connection.execute(f"{_SELECT} WHERE name = {_OWN_NAME}").fetchone()
     return None if row is None else ShardRange._make(row)
 
 
 def layout(connection: sqlite3.Connection) -> str:
-    """A hash of the bounds and states of the shards; "" if all rows belong in this database.
+    """Returns a hash of the bounds and states of the shards, or "" if all rows belong in this database.
 
-    Replicas do not exchange rows once sharding has begun, so a consistent read compares this instead of their rows."""
+    Replicas do not exchange rows once sharding has begun, so a quorum read compares this hash instead of their rows.
+    """
     if connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is None:
         return ""
     ranges, own = read_ranges(connection), own_range(connection)
     is_moving_out = own is not None and own.state in MOVING_OUT
     if not any(is_moving_out or item.state in IN_USE for item in ranges):
         return ""
-    facts = repr([(item.name, item.lower, item.upper, item.state) for item in ranges])
-    return hashlib.md5(facts.encode(), usedforsecurity=False).hexdigest()
+    description = repr([(item.name, item.lower, item.upper, item.state) for item in ranges])
+    return hashlib.md5(description.encode(), usedforsecurity=False).hexdigest()
 
 
 def is_finished(connection: sqlite3.Connection) -> bool:
-    """Whether some replica has moved all of its rows to the shards, so that their counts are the container's."""
+    """Returns whether some replica has moved all its rows to the shards, whose counts are then the container's."""
     own = own_range(connection)
     # The own range is active again while the last shard is shrunk into its root.
     if own is None or own.epoch is None or own.state not in (State.SHARDED, State.ACTIVE):
@@ -123,18 +125,18 @@ def is_finished(connection: sqlite3.Connection) -> bool:
 
 
 def hold_objects(connection: sqlite3.Connection) -> bool:
-    """Whether any shard held an object when it last reported."""
+    """Returns whether any shard held an object when it last reported."""
     return any(item.object_count > 0 and item.state in IN_USE for item in read_ranges(connection))
 
 
 def awaits_rows(connection: sqlite3.Connection) -> bool:
-    """Whether this is a shard that may still receive older rows from the container that is being sharded."""
+    """Returns whether this is a shard that may still receive older rows from the container that is being sharded."""
     own = own_range(connection)
     return own is not None and own.state in (State.CREATED, State.CLEAVED)
 
 
 def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | None:
-    """The shard that takes a name's updates."""
+    """Returns the shard that receives the updates of a name, or None."""
     row = connection.execute(
         f"{_SELECT} WHERE deleted = 0 AND state IN ({','.join(str(int(state)) for state in UPDATING)}) "
         f"AND lower < ? AND (upper = '' OR upper >= ?) AND name != {_OWN_NAME} "
@@ -145,7 +147,7 @@ def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | 
 
 
 def usage(connection: sqlite3.Connection) -> tuple[int, int]:
-    """(objects, bytes) in the shards, as they last reported."""
+    """Returns the objects and bytes in the shards, as they last reported."""
     row = connection.execute(
         f"SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM shard_range WHERE deleted = 0 "
         f"AND state IN ({','.join(str(int(state)) for state in STATS)}) AND name != {_OWN_NAME}"
@@ -154,8 +156,11 @@ def usage(connection: sqlite3.Connection) -> tuple[int, int]:
 
 
 def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
-    """Merge reports into the table. An own range without an epoch never replaces one that has one: that would undo a
-    sharding which has begun."""
+    """Merges reported ranges into the table.
+
+    The container's own range is never replaced by one without an epoch if it has an epoch, because that would undo a
+    sharding that has begun.
+    """
     own = own_range(connection)
     for item in incoming:
         if own is not None and item.name == own.name and own.epoch and not item.epoch:
@@ -172,7 +177,7 @@ def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange])
 
 
 def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
-    """Merge only the counts of these ranges. A range that is not stored is ignored: a report must not revive it."""
+    """Merges only the counts of these ranges. A range that is not stored is ignored, so a report cannot revive it."""
     stored = {item.name: item for item in read_ranges(connection)}
     counted = [
         stored[item.name]._replace(
@@ -185,13 +190,13 @@ def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange])
 
 
 def has_reclaimable(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
-    """Whether reclaim() would find any."""
+    """Returns whether reclaim() would remove a range."""
     query = f"SELECT 1 FROM shard_range WHERE {_IS_RECLAIMABLE} LIMIT 1"
     return connection.execute(query, (cutoff.internal,)).fetchone() is not None
 
 
 def reclaim(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
-    """Forget ranges that were deleted before cutoff, but never the own one."""
+    """Removes the ranges that were deleted before `cutoff`, except the container's own range."""
     connection.execute(f"DELETE FROM shard_range WHERE {_IS_RECLAIMABLE}", (cutoff.internal,))
 
 

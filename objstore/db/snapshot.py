@@ -1,7 +1,8 @@
-"""What one database file says, read without changing a byte of it: for objstore-container-info and -account-info.
+"""Reads a database file without modifying it, for objstore-container-info and objstore-account-info.
 
-Nothing is merged, migrated or quarantined, and columns that an older release did not have are simply missing. Rows that
-wait in the pending file are counted, not applied: the figures are those of the file. See doc/formats/databases.md.
+Nothing is merged, migrated or quarantined, and columns that an older release lacked are absent from the result. Rows in
+the pending file are counted but not applied, so the figures are those of the database file. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -22,14 +23,21 @@ _PARSED = {"container": pending.object_row, "account": pending.container_row}
 
 
 class NotADatabase(Exception):
-    """The file cannot be read as an account or container database; the text says why."""
+    """The file cannot be read as an account or container database. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """kind: container or account. stat: columns of its one row. policies: rows of policy_stat. metadata: name →
-    [value, timestamp], removed ones ('') included. shard_ranges: also deleted ones. incoming, outgoing: sync points.
-    pending: rows that wait to be merged."""
+    """The contents of a database file, without its object or container rows.
+
+    kind: "container" or "account".
+    stat: The columns of the stat row.
+    policies: The rows of policy_stat.
+    metadata: Maps each name to [value, timestamp], including removed items, whose value is ''.
+    shard_ranges: All shard ranges, including deleted ones.
+    incoming, outgoing: The sync points.
+    pending: The number of rows that wait to be merged.
+    """
 
     kind: str
     stat: Row
@@ -42,14 +50,14 @@ class Snapshot:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """account, or account and container."""
+        """The account's name, followed by the container's if there is one."""
         return tuple(str(self.stat[name]) for name in ("account", "container") if name in self.stat)
 
 
 def read_snapshot(path: Path) -> Snapshot:
-    """Raises NotADatabase, and OSError when there is no such file."""
+    """Reads a database file. Raises NotADatabase, or OSError if the file cannot be opened."""
     with open(path, "rb"):
-        pass  # SQLite says only that it cannot open the file, not why.
+        pass  # SQLite would report that it cannot open the file, but not why.
     try:
         connection = sqlite3.connect(f"file:{quote(str(path))}?mode=ro", uri=True, timeout=READ_TIMEOUT_S)
         try:
@@ -65,8 +73,8 @@ def read_snapshot(path: Path) -> Snapshot:
 
 
 def _read(connection: sqlite3.Connection, path: Path) -> Snapshot:
-    """Raises NotADatabase, sqlite3.Error, and ValueError for metadata that cannot be parsed."""
-    connection.execute("BEGIN")  # One moment for all tables.
+    """Reads all tables. Raises NotADatabase, sqlite3.Error, or ValueError for malformed metadata."""
+    connection.execute("BEGIN")  # All tables are read from one snapshot.
     tables = {row["name"] for row in connection.execute("SELECT name FROM sqlite_master")}
     kind = next((kind for kind, table in _STAT.items() if table in tables), None)
     if kind is None:
@@ -92,8 +100,8 @@ def _read(connection: sqlite3.Connection, path: Path) -> Snapshot:
 
 
 def _pending_count(path: Path, kind: str) -> int:
-    """Records beside the database, whatever its epoch. Without the lock: who writes now is not waited
-    for."""
+    """Counts the records in the pending file, for a database of any epoch. Does not take the lock or wait for
+    writers."""
     found, skipped = pending.parse(
         pending.read(str(path.with_name(f"{path.stem.partition('_')[0]}.db.pending"))), _PARSED[kind]
     )

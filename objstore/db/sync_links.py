@@ -1,11 +1,11 @@
-"""Which containers of a device are synced to another cluster: a directory of links, so that nobody opens all databases.
+"""A directory of links to the containers that are synced to another cluster, which saves opening every database.
 
     <device>/sync_containers/<partition>/<suffix>/<hash>/<hash>.db -> the container's database
 
-A link stands while both X-Container-Sync-To and X-Container-Sync-Key are set. Links follow from metadata and can always
-be made again: the container server settles one after every change of a container, and after every exchange with a
-replica, so what a crash or a full disk kept from being made or removed is mended within a replication pass. They are
-relative: a device that is mounted elsewhere keeps them. See doc/formats/names.md.
+A link exists while both X-Container-Sync-To and X-Container-Sync-Key are set. Links are derived from the metadata and
+can always be recreated. The container server updates a link after every change of the container and after every
+exchange with a replica, so a link that is wrong after a crash or on a full drive is repaired within one replication
+pass. Links are relative, so they stay valid if the drive is mounted elsewhere. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -27,22 +27,24 @@ _HINT = "x-container-sync-"
 
 
 def is_synced(metadata_text: str | None) -> bool:
-    """Whether a container with this metadata (the column's text) has a link."""
+    """Returns whether a container needs a link, given the text of its metadata column."""
     if not metadata_text or _HINT not in metadata_text.lower():
         return False
     return _NAMES <= {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}
 
 
 def link_path(location: Location) -> str:
-    """The path of the link of a container's database."""
+    """Returns the path of the link to a container's database."""
     suffix = suffix_of(location.hash)
     folder = f"{location.device_path}/{SYNC_CONTAINERS}/{location.partition}/{suffix}/{location.hash}"
     return f"{folder}/{location.hash}.db"
 
 
 def settle(database: Database, metadata_text: str | None) -> None:
-    """Make, correct or remove the link of a database whose metadata this is. What cannot be done is logged, no more:
-    what called for it is durable already."""
+    """Creates, corrects or removes the link of a database with this metadata.
+
+    A failure is only logged, because the change that required the link is already durable.
+    """
     location = database.location
     assert location.datadir == CONTAINERS
     link = link_path(location)
@@ -51,11 +53,13 @@ def settle(database: Database, metadata_text: str | None) -> None:
         if target != database.look(_read, link):
             database.shared.threads.run(location.device_path, _change, database.shared.fs, link, target)
     except (OSError, DeviceUnavailable) as error:
-        database.shared.logger.warning("link=%r error=%s: left to the replicator", link, error)
+        database.shared.logger.warning(
+            "link=%r error=%s: the sync link could not be updated; the replicator will retry", link, error
+        )
 
 
 def linked(device_path: str) -> Iterator[Location]:
-    """The containers that have a link, those whose database has gone among them: settle() removes such a link."""
+    """Yields the containers that have a link, including those without a database, whose link update_link() removes."""
     root = f"{device_path}/{SYNC_CONTAINERS}"
     for partition in _directories(root):
         for suffix in _directories(f"{root}/{partition}"):
@@ -66,7 +70,7 @@ def linked(device_path: str) -> Iterator[Location]:
 
 
 def _target(location: Location, link: str) -> str | None:
-    """The current file, as the link names it; None when there is no database."""
+    """Returns the current database file relative to the link, or None if there is no database."""
     current = location.current()
     return None if current is None else os.path.relpath(current, os.path.dirname(link))
 
@@ -79,7 +83,7 @@ def _read(link: str) -> str | None:
 
 
 def _change(fs: Fs, link: str, target: str | None) -> None:
-    """Make or remove the link (target None removes it). Runs in a native thread."""
+    """Creates the link, or removes it if `target` is None. Runs in a native thread."""
     folder = os.path.dirname(link)
     if target is None:
         fs.unlink(link)

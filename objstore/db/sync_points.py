@@ -1,7 +1,7 @@
-"""How far replicas have followed one another: the tables incoming_sync and outgoing_sync of both kinds of database.
+"""The progress of replication, stored in the tables incoming_sync and outgoing_sync of both kinds of database.
 
-incoming_sync[remote id] is the highest ROWID of that remote database which has been merged here; outgoing_sync[remote
-id] the highest ROWID of ours which has been pushed there. Both only grow. See doc/formats/databases.md.
+incoming_sync[remote id] is the highest ROWID of that remote database that has been merged here. outgoing_sync[remote
+id] is the highest local ROWID that has been pushed to it. Both only increase. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -30,20 +30,20 @@ def create_tables(connection: sqlite3.Connection) -> None:
 
 
 def sync_point(connection: sqlite3.Connection, remote_id: str, table: str = INCOMING) -> int:
-    """The point known for a remote database, -1 when it never synced."""
+    """Returns the sync point of a remote database, or -1 if it has never synced."""
     assert table in _TABLES
     row = connection.execute(f"SELECT sync_point FROM {table} WHERE remote_id = ?", (remote_id,)).fetchone()
     return -1 if row is None or row[0] is None else int(row[0])
 
 
 def sync_points(connection: sqlite3.Connection, table: str = INCOMING) -> list[tuple[str, int]]:
-    """All (remote id, sync point)."""
+    """Returns all (remote id, sync point) pairs."""
     assert table in _TABLES
     return list(connection.execute(f"SELECT remote_id, sync_point FROM {table} ORDER BY ROWID"))
 
 
 def raise_sync_points(connection: sqlite3.Connection, points: Iterable[tuple[str, int]], table: str = INCOMING) -> None:
-    """Note points that are higher than those known; lower ones change nothing."""
+    """Stores the points that are higher than the known ones, and ignores the others."""
     assert table in _TABLES
     connection.executemany(
         f"INSERT INTO {table} (remote_id, sync_point) VALUES (?, ?) ON CONFLICT (remote_id) DO UPDATE "
@@ -53,7 +53,7 @@ def raise_sync_points(connection: sqlite3.Connection, points: Iterable[tuple[str
 
 
 def has_idle_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
-    """Whether forget_sync_points() would find any."""
+    """Returns whether forget_sync_points() would remove a point."""
     return any(
         connection.execute(f"SELECT 1 FROM {table} WHERE {_IS_IDLE} LIMIT 1", (_seconds(cutoff),)).fetchone()
         for table in _TABLES
@@ -61,13 +61,14 @@ def has_idle_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> b
 
 
 def forget_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
-    """Drop points that nobody has confirmed since cutoff. A replica that comes back starts from its first row."""
+    """Removes the points that have not been confirmed since `cutoff`. A replica that returns starts at its first
+    row."""
     for table in _TABLES:
         connection.execute(f"DELETE FROM {table} WHERE {_IS_IDLE}", (_seconds(cutoff),))
 
 
 def max_row(connection: sqlite3.Connection, table: str) -> int:
-    """The highest ROWID a table ever gave, -1 when none."""
+    """Returns the highest ROWID that a table has ever assigned, or -1."""
     row = connection.execute("SELECT seq FROM sqlite_sequence WHERE name = ?", (table,)).fetchone()
     return -1 if row is None else int(row[0])
 

@@ -1,12 +1,12 @@
-"""What of a container is still to be brought to another cluster: its rows in order, and how far they have been.
+"""The rows that container sync still has to send to another cluster, and the two points that record its progress.
 
-    x_container_sync_point1    up to here this replica has tried the rows that are its own to bring
-    x_container_sync_point2    up to here everything is known to be at the other cluster; never above point 1
+    x_container_sync_point1    this replica has tried its own share of the rows up to here
+    x_container_sync_point2    the other cluster is known to have all rows up to here; never above point 1
 
-Both are ROWIDs. A row that changes gets a new, higher one, so nothing below a point can become news. Changing
-X-Container-Sync-To sets both to -1, also between two looks: points are only raised for the same target in the same
-database file. See doc/formats/databases.md and doc/formats/servers.md. Source: Swift admin guide, "Container to
-container synchronization".
+Both points are ROWIDs. A changed row gets a new, higher ROWID, so nothing new can appear below a point. A change of
+X-Container-Sync-To resets both points to -1, possibly during a pass, so points are raised only for the same target in
+the same database file. See doc/formats/databases.md and doc/formats/servers.md. Source: Swift admin guide, "Container
+to container synchronization".
 """
 
 from __future__ import annotations
@@ -23,7 +23,11 @@ SYNC_KEY = "x-container-sync-key"
 
 
 class SyncRow(NamedTuple):
-    """created_at: three times in one (core/timestamp.py). is_manifest: its content type tells a large object's size."""
+    """An object's row, as far as container sync needs it.
+
+    created_at: Three timestamps in one text (core/timestamp.py).
+    is_manifest: The content type carries the size of a large object.
+    """
 
     row_id: int
     name: str
@@ -34,8 +38,12 @@ class SyncRow(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class SyncState:
-    """A container that is synced. target, key: the headers' values. since: when the target was set. tried, done: points
-    1 and 2."""
+    """The state of a synced container.
+
+    target, key: The values of X-Container-Sync-To and X-Container-Sync-Key.
+    since: The timestamp at which the target was set.
+    tried, done: Sync points 1 and 2.
+    """
 
     info: ContainerInfo
     target: str
@@ -46,10 +54,10 @@ class SyncState:
 
 
 def sync_state(info: ContainerInfo) -> SyncState | None:
-    """The container's sync state; None when it is not synced (any more)."""
-    said = {name.lower(): entry for name, entry in meta.parse(info.metadata).items()}
-    target, since = said.get(SYNC_TO, ("", ""))
-    key, _ = said.get(SYNC_KEY, ("", ""))
+    """Returns the container's sync state, or None if it is not synced."""
+    entries = {name.lower(): entry for name, entry in meta.parse(info.metadata).items()}
+    target, since = entries.get(SYNC_TO, ("", ""))
+    key, _ = entries.get(SYNC_KEY, ("", ""))
     if not (target and key) or info.is_deleted:
         return None
     tried = info.x_container_sync_point1
@@ -57,9 +65,10 @@ def sync_state(info: ContainerInfo) -> SyncState | None:
 
 
 def rows_after(connection: sqlite3.Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:
-    """Rows of the container's own policy with after < ROWID <= through (None: no end), at most `limit`.
+    """Returns up to `limit` rows of the container's policy with after < ROWID <= through. None means no upper bound.
 
-    Rows of other policies are left to the reconciler: what it takes home has a new row."""
+    Rows of other policies are left to the reconciler. An object that it moves gets a new row.
+    """
     found = connection.execute(
         "SELECT ROWID, name, created_at, deleted, instr(content_type, 'swift_bytes=') FROM object "
         "WHERE ROWID > ? AND ROWID <= ? AND storage_policy_index = (SELECT storage_policy_index FROM container_info) "
@@ -70,8 +79,10 @@ def rows_after(connection: sqlite3.Connection, after: int, through: int | None, 
 
 
 def raise_points(connection: sqlite3.Connection, state: SyncState, tried: int, done: int) -> bool:
-    """Note what was done for the target that `state` names; False when the container has another target now, or is
-    another copy of the database, and nothing was noted."""
+    """Records the progress for the target that `state` names.
+
+    Returns False and records nothing if the target has changed, or the database has been replaced by another copy.
+    """
     info = read_info(connection)
     now = sync_state(info)
     if now is None or info.id != state.info.id or (now.target, now.since) != (state.target, state.since):

@@ -1,8 +1,8 @@
 """Appending to pending files, whose descriptors stay open from one append to the next.
 
-A Tail is the lock file and the pending file of one database. Both are found again by name under the lock: a directory
-that was moved away (quarantined) or made anew is noticed before anything is written, and the tail opened again. Held
-descriptors keep their inodes, so that equal numbers mean the same file.
+A Tail holds the lock file and the pending file of one database. Under the lock, both are compared with the files that
+their paths refer to. If the directory was quarantined or created again, this is detected before anything is written,
+and the tail is reopened. An open descriptor keeps its inode allocated, so equal inode numbers mean the same file.
 """
 
 from __future__ import annotations
@@ -16,11 +16,14 @@ from objstore.db.location import Location
 from objstore.runtime.fs import Fs
 
 IDLE_TAILS = 64
-"""Open tails a worker keeps, two descriptors each."""
+"""The number of idle tails that a worker keeps open, with two descriptors each."""
 
 
 class Tail:
-    """Used by one thread at a time. Opened and closed by its owner; the last reference closes it too."""
+    """The open lock file and pending file of one database, used by one thread at a time.
+
+    The owner closes the tail. It is also closed when its last reference is dropped.
+    """
 
     __slots__ = ("_location", "_lock_fd", "_fd", "_lock_identity", "_identity", "_database_path")
 
@@ -34,7 +37,7 @@ class Tail:
 
     @classmethod
     def open(cls, fs: Fs, location: Location) -> Tail:
-        """Raises NotFound when there is no database, OSError."""
+        """Opens the tail of a database. Raises NotFound if there is no database, or OSError."""
         database_path = location.current()
         if database_path is None:
             raise NotFound(location.hash)
@@ -48,8 +51,8 @@ class Tail:
             os.close(lock_fd)
             raise
         tail = cls(location, lock_fd, fd, database_path)
-        # The file's name must be durable too, or its rows vanish with it at power loss. It may be there and yet not be
-        # durable, when whoever made it was killed: so this is done whenever a tail is opened.
+        # The file's name must be durable too, or its rows are lost in a power failure. An existing name may not be
+        # durable if its creator was killed, so the directory is synced every time.
         fs.sync_directory(location.directory)
         return tail
 
@@ -62,10 +65,10 @@ class Tail:
         return self._location.directory
 
     def append(self, fs: Fs, records: Sequence[bytes], timeout_s: float) -> int | None:
-        """Add records in one write and make them durable; how long the file is now. None, and nothing written, when the
-        names lead elsewhere: open another tail. A write that fails half way leaves the file as it was.
+        """Appends records in one write, makes them durable, and returns the new size of the file.
 
-        Raises NotFound when there is no database any more, LockTimeout, InsufficientStorage, OSError.
+        Returns None without writing if the paths now refer to other files; the caller then opens a new tail. A partial
+        write is undone. Raises NotFound if the database no longer exists, LockTimeout, InsufficientStorage or OSError.
         """
         fs.acquire(self._lock_fd, self._location.lock_path, timeout_s)
         try:
@@ -79,7 +82,7 @@ class Tail:
             except OSError as error:
                 fs.truncate(self._fd, size_bytes)
                 if error.errno in (errno.ENOSPC, errno.EDQUOT):
-                    reason = f"no room for pending rows: {error.strerror}"
+                    reason = f"no space for pending rows: {error.strerror}"
                     raise InsufficientStorage(self._location.pending_path, reason) from error
                 raise
             return size_bytes + len(data)
@@ -87,7 +90,7 @@ class Tail:
             fs.release(self._lock_fd)
 
     def _size_bytes(self) -> int | None:
-        """Of the pending file; None when the names are not those of our descriptors. The caller holds the lock."""
+        """Returns the pending file's size, or None if the paths refer to other files. The caller holds the lock."""
         try:
             if _identity_of(os.stat(self._location.lock_path)) != self._lock_identity:
                 return None
@@ -96,14 +99,14 @@ class Tail:
                 return None
             os.stat(self._database_path)
         except (FileNotFoundError, NotADirectoryError):
-            # Of two database files the older one may have gone, when a container has sharded.
+            # The older of two database files is removed when a container finishes sharding.
             if self._location.current() is None:
                 raise NotFound(self._location.hash) from None
             return None
         return found.st_size
 
     def close(self) -> None:
-        """May be called twice."""
+        """Closes both files. May be called twice."""
         for fd in (self._fd, self._lock_fd):
             if fd >= 0:
                 os.close(fd)
@@ -114,9 +117,9 @@ class Tail:
 
 
 class Tails:
-    """Idle tails, one for a database; the least recently used go first. Used in the hub's thread alone.
+    """A pool of idle tails, one for each database, which evicts the least recently used. Used only on the event loop.
 
-    evict: gets a tail that is one too many, and closes it.
+    evict: Receives each evicted tail and has to close it.
     """
 
     def __init__(self, limit: int = IDLE_TAILS, evict: Callable[[Tail], None] = Tail.close) -> None:

@@ -1,8 +1,8 @@
-"""A page of names out of an index: the walk behind every listing.
+"""Reads one page of a listing from the index on (deleted, name). Every listing uses this module.
 
-Rows come from the index on (deleted, name), from a bound on, in order, and no further than the page is long. With a
-delimiter the names of one subdirectory are stepped over; when there are many, the walk seeks past them, so that a
-page costs what it shows and not what it hides. See doc/formats/servers.md and doc/formats/databases.md.
+Rows are read in order from a bound, and only until the page is full. With a delimiter, the names inside a subdirectory
+are skipped. If there are many, a new query seeks past them, so the cost of a page depends on the items that it shows
+and not on those that it hides. See doc/formats/servers.md and doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from objstore.core.listing import Selection, after_prefix
 from objstore.db.connection import one_moment
 
 _STEPS_MAX = 8
-"""Rows of a subdirectory that are stepped over at most; a new query, which begins after it, costs as much as these."""
+"""The largest number of a subdirectory's rows to skip one by one. A new query costs as much as this many rows."""
 _TRY_EVERY = 16
-"""Of so many long subdirectories one is still stepped into: those that follow may be short."""
+"""In a run of long subdirectories, one in this many is still read row by row, because the next ones may be short."""
 _AFTER_RESERVED = "\x01"
 
 Row = tuple[Any, ...]
@@ -25,7 +25,7 @@ Row = tuple[Any, ...]
 
 @dataclass(slots=True)
 class _Bounds:
-    """lower and upper may be None: open. Seeking narrows one of them."""
+    """A range of names. A bound of None is unlimited, and an open bound excludes its value. Seeking narrows a bound."""
 
     lower: str | None
     lower_open: bool
@@ -54,9 +54,11 @@ class _Bounds:
 def walk(
     connection: sqlite3.Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
 ) -> list[Row | str]:
-    """Rows (the name first) and subdirectories (text) of one page, in order.
+    """Returns one page in order. Rows are tuples that begin with the name, and subdirectories are strings.
 
-    select: `SELECT name, … FROM table`. where: further conditions after `deleted = 0`, with their values.
+    select: `SELECT name, … FROM table`.
+    where: Further conditions to follow `deleted = 0`.
+    values: The values of the placeholders in both.
     """
     prefix, delimiter = selection.scope
     bounds = _bounds(selection, prefix)
@@ -72,7 +74,7 @@ def walk(
 def rows_and_tombstones(
     connection: sqlite3.Connection, select: str, where: str, values: tuple[Any, ...], selection: Selection
 ) -> list[Row]:
-    """Up to selection.limit live rows, followed by up to as many tombstones. Delimiter and path are ignored."""
+    """Returns up to selection.limit live rows, followed by up to as many tombstones. Ignores delimiter and path."""
     bounds = _bounds(selection, selection.prefix)
     if bounds is None:
         return []
@@ -97,7 +99,7 @@ class _Query:
 
 
 def _bounds(selection: Selection, prefix: str) -> _Bounds | None:
-    """None when nothing can be in them."""
+    """Returns the range of names of a selection, or None if the range is empty."""
     first, last = selection.marker, selection.end_marker
     if selection.reverse:
         first, last = last, first
@@ -119,12 +121,12 @@ def _bounds(selection: Selection, prefix: str) -> _Bounds | None:
 
 
 def _walk_tree(query: _Query, bounds: _Bounds, prefix: str, delimiter: str, selection: Selection) -> list[Row | str]:
-    """A page with a delimiter (subdirectories collapse) or a path (they are left out)."""
+    """Returns a page with a delimiter, which collapses subdirectories, or with a path, which omits them."""
     items: list[Row | str] = []
     is_path = selection.path is not None
-    # A subdirectory that is itself a marker lies outside the page, though names below it lie inside.
+    # A subdirectory that equals a marker is not part of the page, although the names below it are within the bounds.
     outside = {selection.marker, selection.end_marker}
-    # Where subdirectories turn out to be long, fewer steps are tried in the next ones, in the end hardly any.
+    # After each long subdirectory, fewer rows of the next one are skipped before seeking, down to almost none.
     steps_max, queries = _STEPS_MAX, 0
     while True:
         hidden, steps = "", 0
@@ -159,9 +161,9 @@ def _walk_tree(query: _Query, bounds: _Bounds, prefix: str, delimiter: str, sele
 
 
 def _seek_past(bounds: _Bounds, subdir: str, is_path: bool, reverse: bool) -> bool:
-    """Narrow the bounds to what comes after a subdirectory; False when nothing does."""
+    """Narrows the bounds to the names that follow a subdirectory. Returns False if there can be none."""
     if reverse:
-        # With a path, an object may be called exactly like the subdirectory, and is shown.
+        # With a path, an object that has exactly the name of the subdirectory is listed.
         bounds.reduce_upper(subdir, not is_path)
         return True
     beyond = after_prefix(subdir)

@@ -1,7 +1,7 @@
-"""Rows as they travel between servers: JSON objects of table columns (UPDATE, merge_items). See doc/formats/servers.md
-and doc/formats/databases.md.
+"""Rows as servers send them in UPDATE and merge_items: JSON objects of table columns.
 
-Everything is checked here, at the edge: what gets past can be merged without an error.
+All validation happens here, so an accepted row can be merged without an error. See doc/formats/servers.md and
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _container_fields = itemgetter("name", "put_timestamp", "delete_timestamp", "obj
 
 
 def object_row_of(item: Any, default_policy: int = 0) -> ObjectRow:
-    """A container's row. Raises BadRequest."""
+    """Parses an object's row for a container. Raises BadRequest."""
     fields = _fields(item, _object_fields)
     policy = item.get("storage_policy_index", default_policy)
     try:
@@ -29,7 +29,7 @@ def object_row_of(item: Any, default_policy: int = 0) -> ObjectRow:
 
 
 def container_row_of(item: Any) -> ContainerRow:
-    """An account's row. Raises BadRequest."""
+    """Parses a container's row for an account. Raises BadRequest."""
     fields = _fields(item, _container_fields)
     try:
         return container_row((*fields, item.get("storage_policy_index", 0)))
@@ -38,7 +38,7 @@ def container_row_of(item: Any) -> ContainerRow:
 
 
 def row_id_of(item: Any) -> int:
-    """The sender's ROWID, -1 when it did not say. Raises BadRequest."""
+    """Returns the sender's ROWID, or -1 if the item has none. Raises BadRequest."""
     row_id = item.get("ROWID", -1)
     if not isinstance(row_id, int):
         raise BadRequest(f"Invalid row: ROWID {row_id!r} is not a number")

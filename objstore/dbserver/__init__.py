@@ -1,1 +1,1 @@
-"""Layer 3: what account and container servers have in common."""
+"""Layer 3: the code that the account server and the container server share."""

@@ -1,6 +1,6 @@
-"""The databases of one kind on this node, and what an account or container server does with them before its own work.
+"""The databases of one kind on this node, and the request handling that account and container servers share.
 
-The servers' services hold a DatabaseNode, made once per process, after the fork.
+Each server's service holds one DatabaseServer, which is created once per process, after the fork.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class DatabaseNode:
         cls, kind: Kind, settings: DatabaseServerSettings, cluster: Cluster, clock: Clock, logger: logging.Logger
     ) -> DatabaseNode:
         ring = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
-        ring.find()  # Now, so as to know when it is replaced.
+        ring.find()  # Loaded now, so that a later replacement is noticed.
         return cls(
             settings=settings,
             secrets=cluster.secrets,
@@ -70,15 +70,15 @@ class DatabaseNode:
         )
 
     def database(self, path: BackendPath, *names: str) -> Database:
-        """On the device and partition of a path, for these names. Raises DeviceUnavailable."""
+        """Returns the database of these names, on the drive and partition of a path. Raises DeviceUnavailable."""
         return self.databases.at(self.devices.path(path.device), path.partition, self.secrets.hash_path(*names))
 
     def check_room(self, path: BackendPath) -> None:
-        """Raises InsufficientStorage when writes must stop, DeviceUnavailable."""
+        """Raises InsufficientStorage if the drive has too little free space for writes, or DeviceUnavailable."""
         self._check_reserve(path.device, self.devices.path(path.device))
 
     def check_room_for(self, database: Database) -> None:
-        """As check_room, for a database of this node: its device has been found to be there."""
+        """Checks the free space of a database's drive, which is already known to be available."""
         self._check_reserve(database.location.device, database.location.device_path)
 
     def _check_reserve(self, device: str, device_path: str) -> None:
@@ -94,40 +94,52 @@ class DatabaseNode:
     def app(
         self, handlers: Mapping[str, Handler], replicate: Handler, own_handlers: Mapping[str, Handler] | None = None
     ) -> BackendApp:
-        """handlers: by method. replicate: of REPLICATE. own_handlers: see BackendApp."""
+        """Builds the server's WSGI application.
+
+        handlers: The handlers by request method.
+        replicate: The handler of REPLICATE.
+        own_handlers: See BackendApp.
+        """
         return BackendApp(
             self.databases.kind.server,
-            {method: self._voting(method, self._leasing(method, handler)) for method, handler in handlers.items()},
+            {
+                method: self._with_sync_state(method, self._with_leases(method, handler))
+                for method, handler in handlers.items()
+            },
             {"REPLICATE": replicate},
             own_handlers={
-                method: self._voting(method, self._leasing(method, handler))
+                method: self._with_sync_state(method, self._with_leases(method, handler))
                 for method, handler in (own_handlers or {}).items()
             },
             replication_server=self.settings.replication_server,
             logger=self.databases.logger,
         )
 
-    def _voting(self, method: str, handler: Handler) -> Handler:
-        """Proxies that count votes hear whether this copy has one, and who else may (wire/times.py)."""
+    def _with_sync_state(self, method: str, handler: Handler) -> Handler:
+        """Wraps a handler so that it reports whether this replica is in sync, and the primaries (wire/times.py).
+
+        Only a proxy that forms quorums requests these headers.
+        """
         if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES):
             return handler
 
-        def answer(request: Request) -> Response:
-            is_asked = is_true(request.header(WANTS_DIGEST)) or request.header(HOLDER) is not None
-            if method != TIMES and not is_asked:
+        def respond(request: Request) -> Response:
+            is_requested = is_true(request.header(WANTS_DIGEST)) or request.header(HOLDER) is not None
+            if method != TIMES and not is_requested:
                 return handler(request)
             path = request.backend_path(3, 4)
-            # Before it is looked at: a copy that has caught up in between must not vouch for what was read before.
-            has_vote = self.databases.threads.read_short(
+            # This is checked before the read. A replica that finishes its backfill in between must not vouch for data
+            # that was read earlier.
+            is_in_sync = self.databases.threads.read_short(
                 self.devices.path(path.device), self.votes.has, path.device, path.partition
             )
             response = handler(request)
-            if not has_vote:
+            if not is_in_sync:
                 response.headers |= NO_VOTE
             response.headers |= self._primaries(path)
             return response
 
-        return answer
+        return respond
 
     def _primaries(self, path: BackendPath) -> dict[str, str]:
         if path.account is None:
@@ -135,17 +147,17 @@ class DatabaseNode:
         named = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
         return naming(named) if named else {}
 
-    def _leasing(self, method: str, handler: Handler) -> Handler:
-        """What wire/lease.py promises to those that name themselves."""
+    def _with_leases(self, method: str, handler: Handler) -> Handler:
+        """Wraps a handler so that it grants and reports leases (wire/lease.py) to callers that identify themselves."""
         if method not in ("HEAD", TIMES, "PUT", "POST", "DELETE"):
             return handler
 
-        def answer(request: Request) -> Response:
-            holder = holder_of(request.header(HOLDER))
-            if holder is None:
+        def respond(request: Request) -> Response:
+            lessee = holder_of(request.header(HOLDER))
+            if lessee is None:
                 return handler(request)
             if method in ("HEAD", TIMES):
-                shorten = self.leases.grant(request.path, holder, LEASE_S)
+                shorten = self.leases.grant(request.path, lessee, LEASE_S)
                 response = handler(request)
                 if response.status == HTTPStatus.NOT_FOUND:
                     shorten(ABSENT_S)
@@ -153,14 +165,14 @@ class DatabaseNode:
                     shorten(0.0)
                 return response
             response = handler(request)
-            response.headers |= leased(self.leases.left_s(request.path, holder, LEASE_S))
+            response.headers |= leased(self.leases.left_s(request.path, lessee, LEASE_S))
             return response
 
-        return answer
+        return respond
 
 
 class Info(Protocol):
-    """Of an account or a container."""
+    """The fields that the stat rows of accounts and containers have in common."""
 
     @property
     def put_timestamp(self) -> str: ...
@@ -179,25 +191,26 @@ class Info(Protocol):
 
 
 def digest_of(info: Info) -> str:
-    """What a database holds (wire/times.py): two replicas that say the same are alike in all that clients see."""
+    """Returns a digest of a database (wire/times.py). Replicas with equal digests look the same to clients."""
     stored = sorted(meta.parse(info.metadata).items()) if info.metadata else []
-    # A removal is forgotten after a while, by each replica when it comes to it.
+    # Removed items are left out, because each replica reclaims them at a different time.
     items = [(name, entry) for name, entry in stored if entry[0] != ""]
     state = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)).encode("utf-8", "surrogateescape")
     return str(Digest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
 
 
 def digest_headers(request: Request, info: Info | None) -> dict[str, str]:
-    """The header that says so, for who asks for it. info: None where there is no database."""
+    """Returns the digest header if the request asks for it. `info` is None if there is no database."""
     if not is_true(request.header(WANTS_DIGEST)):
         return {}
     return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info)}
 
 
 def later_headers(timestamp: Timestamp, info: Info, names: Iterable[str] = ()) -> dict[str, str]:
-    """The header that tells of something later than a request (core.headers.LATER), where there is any.
+    """Returns the LATER header (core/headers.py) if the database has a newer timestamp than the request.
 
-    names: of the metadata that the request sets."""
+    names: The metadata names that the request sets.
+    """
     stored = meta.parse(info.metadata) if names else {}
     newest = max(info.put_timestamp, info.delete_timestamp, *(stored[name][1] for name in names if name in stored))
     return {LATER: newest} if newest > timestamp.internal else {}

@@ -1,4 +1,4 @@
-"""Settings that account and container servers share. Names and defaults are Swift's."""
+"""The settings that account and container servers share. Names and defaults are Swift's."""
 
 from __future__ import annotations
 
@@ -21,23 +21,23 @@ _serving = Kind(_yes_no_or_both, "yes, no, or empty")
 
 @dataclass(frozen=True)
 class DatabaseServerSettings(Settings):
-    """How a server keeps databases on its devices, and which requests it serves."""
+    """The drives on which a server stores its databases, and the requests that it serves."""
 
-    devices: str = setting("/srv/node", text, "Directory that holds one directory, or mount point, for each device.")
-    mount_check: bool = setting("true", boolean, "Refuse a device that is not a mount point (507).")
+    devices: str = setting("/srv/node", text, "Directory that holds a directory or mount point for each drive.")
+    mount_check: bool = setting("true", boolean, "Respond with 507 for a drive that is not a mount point.")
     recon_cache_path: str = setting(
-        "/var/cache/swift", text, "Where the replicator remembers which drives this node has."
+        "/var/cache/swift", text, "Directory in which the replicator records this node's drives."
     )
     fallocate_reserve: Reserve = setting(
-        "1%", _reserve, "Free space that writes must leave: bytes, or percent of the disk. Deletes still work below it."
+        "1%", _reserve, "Free space that writes must leave, in bytes or percent of the drive. Deletes are exempt."
     )
     replication_server: bool | None = setting(
-        "", _serving, "yes: serve only REPLICATE; no: everything else; empty: both.", advanced=True
+        "", _serving, "yes: serve only REPLICATE; no: serve all other requests; empty: serve both.", advanced=True
     )
     auto_create_account_prefix: str = setting(
-        ".", text, "Accounts that begin with this are made at their first use. Leave it.", advanced=True
+        ".", text, "Accounts with this prefix are created on first use. Do not change it.", advanced=True
     )
     db_preallocation: bool = setting(
-        "off", boolean, "Accepted for Swift's sake; SQLite files are small.", advanced=True
+        "off", boolean, "Accepted for compatibility with Swift, and ignored: SQLite files are small.", advanced=True
     )
-    fallocate: bool = setting("true", boolean, "Accepted for Swift's sake.", advanced=True)
+    fallocate: bool = setting("true", boolean, "Accepted for compatibility with Swift, and ignored.", advanced=True)

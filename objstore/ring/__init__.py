@@ -1,5 +1,6 @@
-"""Rings: which devices hold a partition, and how that assignment is made.
+"""Rings, which map each partition to the drives that store it.
 
-model and lookup answer questions (every server, per request); fileformat and reload bring a ring from disk; builder,
-rebalance and dispersion make one (objstore-ring-builder, objstore init). Formats: doc/formats/rings.md.
+Every server uses model.py and lookup.py for each request. formats/ reads and writes ring files, and reload.py follows a
+file as it changes. builder/ creates rings for objstore-ring-builder and objstore init. identity/ checks that drives are
+mounted where the rings expect them. The file formats are described in doc/formats/rings.md.
 """

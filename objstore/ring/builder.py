@@ -1,7 +1,8 @@
-"""A ring being made: its devices, its settings, and the table that the last rebalance left.
+"""The state of a ring builder: its drives, its settings, and the table from the last rebalance.
 
-Used by objstore-ring-builder and objstore init: create, add_device …, rebalance, to_ring. Every change counts up the
-version. builder_file keeps a builder on disk. No clock and no files here: whoever rebalances says what time it is.
+objstore-ring-builder and objstore init call create(), add_device(), rebalance() and to_ring(), in this order. Every
+change increments the version. This module uses no files and no clock: file.py stores a builder, and the caller supplies
+the time.
 """
 
 from __future__ import annotations
@@ -22,22 +23,23 @@ from objstore.ring.plan import Plan
 from objstore.ring.rebalance import rebalance
 from objstore.ring.table import MAX_TABLE_BYTES
 
-HOURS_MAX = 255  # Hours since a partition moved are kept in a byte.
+HOURS_MAX = 255  # The hours since a partition moved are stored in one byte.
 _HOUR_S = 3600
 _ID_TYPECODES = {2: "H", 4: "I"}
-TWO_BYTE_IDS = 0xFFFF  # This one means "no device".
+TWO_BYTE_IDS = 0xFFFF  # This id means "no drive".
 
 
 class BuilderError(DomainError):
-    """A change that makes no sense for this ring. The text says what was wrong and what is possible."""
+    """A change is invalid for this ring. The message states the problem and the valid choices."""
 
 
 @dataclass(frozen=True, slots=True)
 class RebalanceReport:
-    """What a rebalance did. Replicas are counted, partitions where it says so; balance and dispersion are percents.
+    """The result of a rebalance. Counts are of replicas unless stated otherwise. Balance and dispersion are
+    percentages.
 
-    misplaced_count: partitions, surplus_count: replicas that another rebalance (later, when moved ones are free again)
-    would put in a better place.
+    misplaced_count: The partitions that a later rebalance could disperse better, once they may move again.
+    surplus_count: The replicas that a later rebalance could move to drives that have too few.
     """
 
     changed_partitions: int
@@ -54,10 +56,11 @@ class RebalanceReport:
 
 @dataclass(slots=True)
 class RingBuilder:
-    """State of a ring. Fields are as in builder files; change them through the methods.
+    """The state from which a ring is built. The fields match those of builder files; change them through the methods.
 
-    rows: None before the first rebalance. removed: devices that go at the next one. last_moves: per partition the hours
-    between its last move and last_moves_epoch_s, at most 255.
+    removed: The drives that the next rebalance removes.
+    rows: The table, or None before the first rebalance.
+    last_moves: For each partition, the hours between its last move and last_moves_epoch_s, at most 255.
     """
 
     part_power: int
@@ -73,13 +76,13 @@ class RingBuilder:
     next_part_power: int | None = None
     is_changed: bool = False
     dispersion: float = 0.0
-    graph: dict[Any, list[int]] = field(default_factory=dict)  # Any: tiers are tuples of int and str
+    graph: dict[Any, list[int]] = field(default_factory=dict)  # Any, because tiers are tuples of int and str.
     id: str | None = None
-    gather_start: int = 0  # Foreign tools' own; kept.
+    gather_start: int = 0  # Used only by Swift's tools, and preserved for them.
 
     @classmethod
     def create(cls, part_power: int, replicas: float, min_part_hours: int) -> RingBuilder:
-        """An empty builder. Raises BuilderError for values that no ring can have."""
+        """Creates an empty builder. Raises BuilderError for values that no ring can have."""
         if not 0 <= part_power <= HASH_BITS:
             raise BuilderError(f"partition power is {part_power}: expected 0 to {HASH_BITS}")
         builder = cls(part_power, 1.0, 0)
@@ -90,7 +93,7 @@ class RingBuilder:
 
     @classmethod
     def from_ring(cls, ring: Ring, min_part_hours: int) -> RingBuilder:
-        """What can be known again from a ring: not when partitions moved, nor overload, nor what was to be removed."""
+        """Recovers a builder from a ring. A ring does not record move times, the overload or pending removals."""
         builder = cls(
             ring.part_power,
             ring.replica_count,
@@ -106,7 +109,7 @@ class RingBuilder:
             builder.recalculate_dispersion()
         return builder
 
-    # Questions
+    # Queries
 
     @property
     def partition_count(self) -> int:
@@ -114,15 +117,15 @@ class RingBuilder:
 
     @property
     def id_bytes(self) -> int:
-        """Bytes that device ids need; with more than two the ring must be written in version 2."""
+        """The size of a drive id in bytes. A ring that needs more than two has to be written in format version 2."""
         return 2 if len(self.devices) <= TWO_BYTE_IDS else 4
 
     def live_devices(self) -> Iterator[Device]:
-        """Those in the list, also the ones that go at the next rebalance."""
+        """Yields all drives, including those that the next rebalance removes."""
         return (device for device in self.devices if device is not None)
 
     def device(self, device_id: int) -> Device:
-        """Raises BuilderError."""
+        """Returns the drive with this id. Raises BuilderError."""
         if 0 <= device_id < len(self.devices):
             device = self.devices[device_id]
             if device is not None:
@@ -130,38 +133,38 @@ class RingBuilder:
         raise BuilderError(f"there is no device with id {device_id}")
 
     def part_counts(self) -> list[int]:
-        """Partition replicas by device id, as of the last rebalance."""
+        """Returns the number of partition replicas on each drive, by id, as of the last rebalance."""
         counts: Counter[int] = Counter()
         for row in self.rows or ():
             counts.update(row)
         return [counts[device] for device in range(len(self.devices))]
 
     def parts_per_weight(self) -> float:
-        """Partition replicas that weight 1 should hold; 0 without weights."""
+        """Returns the number of partition replicas for one unit of weight, or 0 if no drive has a weight."""
         weight = math.fsum(device.weight for device in self.live_devices())
         return sum(self.row_lengths()) / weight if weight else 0.0
 
     def balance(self) -> float:
-        """The largest deviation of a device from what its weight gives it, in percent."""
+        """Returns the largest deviation of a drive from its weighted share, in percent."""
         per_weight, counts = self.parts_per_weight(), self.part_counts()
         values = (device_balance(counts[device.id], device.weight, per_weight) for device in self.live_devices())
         return max((abs(value) for value in values), default=0.0)
 
     def plan(self) -> Plan:
-        """What every tier should hold. Raises BuilderError when no device has a weight."""
+        """Returns the target share of every tier. Raises BuilderError if no drive has a weight."""
         try:
             return Plan(self.live_devices(), sum(self.row_lengths()) / self.partition_count, self.overload)
         except ValueError as error:
             raise BuilderError(f"{error}: add one, or give one a weight") from None
 
     def seconds_until_moves(self, now_s: int) -> int:
-        """How long until partitions moved by the last rebalance may move again."""
+        """Returns the time until the partitions that the last rebalance moved may move again."""
         if self.last_moves is None:
             return 0
         return max(0, self.min_part_hours * _HOUR_S - max(0, now_s - self.last_moves_epoch_s))
 
     def waiting_count(self, now_s: int, device_ids: Collection[int] | None = None) -> int:
-        """Partitions that min_part_hours keeps where they are; with device_ids only those that have a replica there."""
+        """Counts the partitions that min_part_hours keeps in place, or only those with a replica on `device_ids`."""
         if self.last_moves is None or self.rows is None:
             return 0
         hours, moves = self._hours_since_moves(now_s)
@@ -173,7 +176,7 @@ class RingBuilder:
     # Changes
 
     def add_device(self, new: NewDevice) -> Device:
-        """Add a device under a free id (or the id it brings). Raises BuilderError."""
+        """Adds a drive with the requested id, or else with the first free one. Raises BuilderError."""
         device_id = new.id
         if device_id is None:
             device_id = next((i for i, device in enumerate(self.devices) if device is None), len(self.devices))
@@ -187,33 +190,36 @@ class RingBuilder:
         return device
 
     def change_device(self, device_id: int, **changes: Any) -> Device:
-        """Replace fields of a device. Any: values of Device's fields. Raises BuilderError."""
+        """Replaces fields of a drive. `changes` holds values for the fields of Device. Raises BuilderError."""
         device = self.device(device_id)
         if device_id in self.removed:
             raise BuilderError(f"device {device_id} is marked for removal: it can no longer be changed")
         changed = replace(device, **changes)
         self._check(changed)
         self.devices[device_id] = changed
-        # Only these decide who gets what; the ring can be written with new names and ports as it is.
+        # Only tiers and weight affect the assignment. A new name or port needs no rebalance.
         self._change(for_rebalance=(changed.tiers, changed.weight) != (device.tiers, device.weight))
         return changed
 
     def remove_device(self, device_id: int) -> None:
-        """Mark a device: the next rebalance gives its partitions to others, and drops it."""
+        """Marks a drive for removal. The next rebalance reassigns its partitions and drops it."""
         device = self.device(device_id)
         self.devices[device_id] = replace(device, weight=0.0)
         self.removed.add(device_id)
         self._change()
 
     def replace_device(self, device_id: int, name: str, *, now_s: int) -> Device:
-        """Another disk of the same node takes over all partitions of one, under its own name. They count as moved now:
-        until its copies are there, no other replica of theirs may move. Raises BuilderError."""
+        """Gives all partitions of a drive to another drive of the same node, which has the name `name`.
+
+        The partitions count as just moved, because none of their other replicas may move until the new drive is filled.
+        Raises BuilderError.
+        """
         device = self.change_device(device_id, device=name)
         if self.rows is not None:
             changed = bytearray(self.partition_count)
             for row in self.rows:
-                for partition, holder in enumerate(row):
-                    changed[partition] |= holder == device_id
+                for partition, assigned_id in enumerate(row):
+                    changed[partition] |= assigned_id == device_id
             self._note_moves(changed, now_s)
         return device
 
@@ -224,7 +230,7 @@ class RingBuilder:
         self._change()
 
     def set_overload(self, overload: float) -> None:
-        """overload: 0.1 lets devices take 10 % more than their weight when replicas are kept apart by that."""
+        """Sets the overload. With 0.1, a drive may take 10 % more than its weighted share to keep replicas apart."""
         if not math.isfinite(overload) or overload < 0:
             raise BuilderError(f"overload is {overload:g}: expected 0 or more")
         self.overload = float(overload)
@@ -237,37 +243,39 @@ class RingBuilder:
         self._change(for_rebalance=False)
 
     def pretend_min_part_hours_passed(self) -> None:
-        """Let every partition move at the next rebalance. Replicas that are still on their way may be lost by it."""
+        """Allows every partition to move at the next rebalance. This can lose replicas that are still being moved."""
         if self.last_moves is not None:
             self.last_moves = array("B", bytes([HOURS_MAX]) * self.partition_count)
         self.last_moves_epoch_s = 0
         self._change(for_rebalance=False)
 
     def note_all_moved(self, now_s: int) -> None:
-        """Count every partition as just moved: for who does not know better."""
+        """Counts every partition as just moved, for a caller that does not know the real move times."""
         self._note_moves(b"\x01" * self.partition_count, now_s)
 
     def hold(self, partitions: Collection[int], now_s: int) -> None:
-        """Count these partitions as just moved, so that min_part_hours keeps their other replicas in place."""
+        """Counts these partitions as just moved, so that min_part_hours keeps their other replicas in place."""
         self._note_moves(bytes(partition in partitions for partition in range(self.partition_count)), now_s)
 
     # Rebalance
 
     def rebalance(self, *, now_s: int, seed: int | str | None = None) -> RebalanceReport:
-        """Give every replica a place, and move what should move. Raises BuilderError when there is no device to use.
+        """Assigns every replica to a drive, and moves replicas as needed. Raises BuilderError if there is no usable
+        drive.
 
-        now_s: wall clock, for min_part_hours. seed: the same builder and seed give the same table.
+        now_s: The wall-clock time, for min_part_hours.
+        seed: The same builder and seed produce the same table.
         """
         balance_before, dispersion_before = self.balance(), self.dispersion
-        # 1. Plan before anything changes: it refuses a ring without weights.
+        # 1. Make the plan before anything changes, because it rejects a ring without weights.
         plan = self.plan()
         if sum(self.row_lengths()) * self.id_bytes > MAX_TABLE_BYTES:
             raise BuilderError(f"the table would take more than {MAX_TABLE_BYTES} bytes: no server reads such a ring")
-        # 2. Make room: rows of the right number and length, no removed device in them.
+        # 2. Prepare rows of the right number and length, without removed drives.
         rows = self._prepared_rows()
         hours, moves = self._hours_since_moves(now_s)
         outcome = rebalance(rows, plan, lambda p: moves[p] + hours < self.min_part_hours, Random(seed))
-        # 3. Take over the result; hours count from now on for all partitions.
+        # 3. Adopt the result. The hours of all partitions are now relative to the current time.
         removed, changed_count = tuple(sorted(self.removed)), sum(outcome.changed)
         if changed_count:
             self._note_moves(outcome.changed, now_s)
@@ -293,32 +301,33 @@ class RingBuilder:
         )
 
     def recalculate_dispersion(self) -> None:
-        """Bring dispersion and its graph up to date with the table."""
+        """Updates the dispersion and its graph from the table."""
         if self.rows is not None:
             plan = self.plan()
             self.graph = dispersion_graph(self.rows, plan)
             self.dispersion = dispersion_percent(self.graph, plan)
 
     def to_ring(self) -> Ring:
-        """The ring that servers use. Raises BuilderError before the first rebalance."""
+        """Returns the ring that servers use. Raises BuilderError before the first rebalance."""
         if self.rows is None:
             raise BuilderError("the ring has no assignments yet: rebalance it first")
         header = RingHeader(HASH_BITS - self.part_power, self.version, self.next_part_power)
         return Ring(header, [row[:] for row in self.rows], self.devices)
 
     def row_lengths(self) -> list[int]:
-        """Entries of each row that `replicas` asks for: full ones, and one shorter row for a fraction."""
+        """Returns the length of each row: a full row for each whole replica, and a shorter one for a fraction."""
         whole = int(self.replicas)
         part = int((self.replicas - whole) * self.partition_count + 1e-6)
         return [self.partition_count] * whole + ([part] if part else [])
 
     def _hours_since_moves(self, now_s: int) -> tuple[int, array[int]]:
-        """(hours, per partition more hours) since it moved last, together."""
+        """Returns the hours since the epoch, and each partition's hours before it. Their sum is the time since its
+        move."""
         moves = self.last_moves or array("B", bytes([HOURS_MAX]) * self.partition_count)
         return max(0, now_s - self.last_moves_epoch_s) // _HOUR_S, moves
 
     def _note_moves(self, changed: bytes | bytearray, now_s: int) -> None:
-        """changed: 1 for every partition that has just moved."""
+        """Records moves. `changed` has a 1 for every partition that has just moved."""
         hours, moves = self._hours_since_moves(now_s)
         self.last_moves = array(
             "B",
@@ -327,14 +336,14 @@ class RingBuilder:
         self.last_moves_epoch_s = now_s
 
     def _prepared_rows(self) -> list[Row[int]]:
-        nobody = (1 << 8 * self.id_bytes) - 1
+        unassigned = (1 << 8 * self.id_bytes) - 1
         rows = []
         old = self.rows or []
         for number, length in enumerate(self.row_lengths()):
             held = old[number][:length] if number < len(old) else []
-            ids = (nobody if device in self.removed or device >= len(self.devices) else device for device in held)
+            ids = (unassigned if device in self.removed or device >= len(self.devices) else device for device in held)
             row: Row[int] = array(_ID_TYPECODES[self.id_bytes], ids)
-            row.extend([nobody] * (length - len(row)))
+            row.extend([unassigned] * (length - len(row)))
             rows.append(row)
         return rows
 

@@ -1,7 +1,7 @@
-"""Builder files: a pickle of one dict, protocol 2, as Swift's tools write and read it.
+"""Builder files, which are one dict pickled with protocol 2, as Swift's tools write and read them.
 
-Only plain values and array.array are admitted when reading (core.pickles); everything is checked before it is believed.
-Keys that older tools did not write have defaults. See doc/formats/rings.md.
+The reader accepts only plain values and array.array (core/pickles.py), and validates every value. Keys that older tools
+did not write have defaults. See doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ID_TYPECODES = ("H", "I")
 
 
 class BuilderFileError(DomainError):
-    """A builder file that cannot be used. One line: the path, and what is wrong."""
+    """A builder file cannot be used. The message is one line with the path and the problem."""
 
     def __init__(self, path: str | Path, reason: str) -> None:
         super().__init__(f"{path}: {reason}")
@@ -35,14 +35,14 @@ class BuilderFileError(DomainError):
 
 
 def load_builder(path: str | Path) -> RingBuilder:
-    """Raises BuilderFileError, also when the file cannot be opened."""
+    """Reads a builder file. Raises BuilderFileError, also if the file cannot be opened."""
     try:
         with open(path, "rb") as file:
             data = file.read(_MAX_BYTES + 1)
         if len(data) > _MAX_BYTES:
             raise InvalidRing(f"is longer than {_MAX_BYTES} bytes")
         if data.startswith(GZIP_MAGIC):
-            raise InvalidRing("is compressed, as rings are: expected the builder, which is not")
+            raise InvalidRing("is compressed like a ring file: expected a builder file, which is not compressed")
         return builder_of(loads_builder(data))
     except OSError as error:
         raise BuilderFileError(path, f"cannot be read: {error.strerror}") from error
@@ -51,14 +51,15 @@ def load_builder(path: str | Path) -> RingBuilder:
 
 
 def save_builder(builder: RingBuilder, path: str | Path, fs: Fs | None = None) -> None:
-    """Write a builder so that a crash leaves the old file or the new one. Gives it an id at its first save."""
+    """Writes a builder atomically, so that a crash leaves the old file or the new one. The first save assigns its
+    id."""
     if builder.id is None:
         builder.id = uuid.uuid4().hex
     (fs or Fs()).replace_file(str(path), dumps(state_of(builder)), _FILE_MODE)
 
 
 def state_of(builder: RingBuilder) -> dict[str, Any]:
-    """The dict that is pickled. Any: plain values of many kinds."""
+    """Returns the dict that is pickled. Its values are plain values of several types."""
     counts, per_weight = builder.part_counts(), builder.parts_per_weight()
 
     def fields(device: Device) -> dict[str, Any]:
@@ -88,7 +89,7 @@ def state_of(builder: RingBuilder) -> dict[str, Any]:
 
 
 def builder_of(state: object) -> RingBuilder:
-    """The inverse of state_of. Raises InvalidRing naming the key that is wrong."""
+    """Converts the dict of state_of() back to a builder. Raises InvalidRing, which names the invalid key."""
     if not isinstance(state, dict):
         raise InvalidRing(f"holds {type(state).__name__}: expected a dict")
     fields = _Fields(state)
@@ -117,7 +118,7 @@ def builder_of(state: object) -> RingBuilder:
 
 
 class _Fields:
-    """Typed access to the keys of the dict; absent keys and None give the default, if there is one."""
+    """Typed access to the dict. A missing key or None gives the default, if there is one."""
 
     def __init__(self, state: dict[Any, Any]) -> None:
         self._state = state
@@ -140,7 +141,7 @@ class _Fields:
     def text(self, name: str) -> str | None:
         value = self._state.get(name)
         if value is not None and not isinstance(value, str):
-            raise InvalidRing(f"{name} is {_shown(value)}: expected a text")
+            raise InvalidRing(f"{name} is {_shown(value)}: expected a string")
         return value
 
     def list_of(self, name: str) -> list[Any]:
@@ -156,7 +157,7 @@ def _removed(fields: _Fields, devices: list[Device | None]) -> set[int]:
     for raw in fields.list_of("_remove_devs"):
         device_id = raw.get("id") if isinstance(raw, dict) else None
         if type(device_id) is not int or not 0 <= device_id < len(devices) or devices[device_id] is None:
-            raise InvalidRing(f"_remove_devs names {_shown(raw)}, which is no device")
+            raise InvalidRing(f"_remove_devs names {_shown(raw)}, which is not a device")
         removed.add(device_id)
     return removed
 
@@ -171,10 +172,10 @@ def _rows(fields: _Fields, part_power: int, devices: list[Device | None]) -> lis
             raise InvalidRing(f"_replica2part2dev: row {number} is not an array of device ids")
         if not 0 < len(row) <= full or (len(row) != full and (number == 0 or number < len(rows) - 1)):
             raise InvalidRing(f"_replica2part2dev: row {number} has {len(row)} partitions, expected {full}")
-        nobody = (1 << 8 * row.itemsize) - 1
+        unassigned = (1 << 8 * row.itemsize) - 1
         for used in set(row):
-            if used != nobody and (used >= len(devices) or devices[used] is None):
-                raise InvalidRing(f"_replica2part2dev: row {number} uses device {used}, of which there is none")
+            if used != unassigned and (used >= len(devices) or devices[used] is None):
+                raise InvalidRing(f"_replica2part2dev: row {number} uses device {used}, which does not exist")
     return rows or None
 
 

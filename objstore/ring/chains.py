@@ -1,9 +1,11 @@
-"""The last replicas of a rebalance: from a device with too many by way of others to one with too few. Pure.
+"""The last step of a rebalance, which moves surplus replicas to underfull drives through intermediate drives. Pure.
 
-Some surplus finds no direct way: the device that lacks a replica is in a tier where its partitions already are. Then a
-replica of A goes to B, and one of B's to C. First those partitions are sought that could go to a device that lacks
-one, the doors: there may be a handful among many thousand. From a device with surplus a breadth-first search then
-leads to the nearest door. The moves of a chain are of different partitions, so none spoils the dispersion of another.
+Some surplus cannot move directly, because the underfull drive is in a tier that already holds the same partitions. Then
+a replica moves from A to B, and another one from B to C.
+
+The search first finds the "doors": replicas that could move to an underfull drive. There may be only a handful among
+many thousands. A breadth-first search then leads from a drive with a surplus to the nearest door. The moves of a chain
+belong to different partitions, so they cannot affect each other's dispersion.
 """
 
 from __future__ import annotations
@@ -14,16 +16,16 @@ from collections.abc import Iterator
 from objstore.ring.plan import ROOT
 from objstore.ring.workspace import Workspace
 
-# Bounds the time when there is no way at all: partitions looked at per rebalance, some microseconds each.
+# The number of partitions that one rebalance examines, at a few microseconds each. It bounds a futile search.
 _MAX_LOOKS = 300_000
 _MAX_ROUNDS = 8
 
-Replica = tuple[int, int]  # partition, row number
-Move = tuple[int, int, int]  # partition, row number, device to go to
+Replica = tuple[int, int]  # (partition, row number)
+Move = tuple[int, int, int]  # (partition, row number, destination drive)
 
 
 def move_along_chains(space: Workspace) -> None:
-    """Use chains as long as there are any and somebody lacks replicas."""
+    """Moves replicas along chains for as long as a drive is underfull and a chain exists."""
     looks_left = _MAX_LOOKS
     for _ in range(_MAX_ROUNDS):
         if not space.want[ROOT]:
@@ -48,12 +50,12 @@ def move_along_chains(space: Workspace) -> None:
 
 
 class _Doors:
-    """Replicas that may go to a device that lacks one, by the device they are on."""
+    """The replicas that may move to an underfull drive, grouped by their current drive."""
 
     def __init__(self, space: Workspace, held: dict[int, list[Replica]]) -> None:
         self._space = space
         self._doors: dict[int, list[Replica]] = {}
-        # Devices with doors, by tier number: what a search for them passes over.
+        # The number of drives with doors in each tier. A search skips the tiers that have none.
         self.among = [0] * len(space.plan.parents)
         for device, replicas in held.items():
             doors = [replica for replica in replicas if self._place(device, replica) is not None]
@@ -62,7 +64,7 @@ class _Doors:
                 self._count(device, 1)
 
     def move_from(self, device: int, others: set[int]) -> Move | None:
-        """The move through a door of this device, of none of the other partitions; None when it has no more."""
+        """Returns a move through one of this drive's doors whose partition is not in `others`, or None."""
         for replica in reversed(self._doors.get(device, [])):
             place = self._place(device, replica)
             if place is None:
@@ -86,7 +88,7 @@ class _Doors:
 
 
 class _Search:
-    """One breadth-first search over devices; two are neighbours when a replica of the one may go to the other."""
+    """One breadth-first search over drives. Two drives are neighbours if a replica may move from one to the other."""
 
     def __init__(
         self, space: Workspace, held: dict[int, list[Replica]], doors: _Doors, origin: int, looks_left: int
@@ -97,7 +99,7 @@ class _Search:
         self._doors = doors
         self._came_from: dict[int, tuple[int, Move] | None] = {}
         self._queue: deque[int] = deque()
-        # Devices not reached so far, by tier number: whole tiers are passed over once they are known.
+        # The number of unreached drives in each tier. A tier is skipped once all of its drives have been reached.
         self._unreached = [0] * len(space.plan.parents)
         for path in space.plan.paths.values():
             for number in (ROOT, *path):
@@ -105,16 +107,16 @@ class _Search:
         self._reach(origin, None)
 
     def chain(self) -> list[Move]:
-        """The moves from the origin to a device that lacks a replica; none when there is no way."""
+        """Returns the moves from the origin to an underfull drive, or [] if there is no path."""
         if not self._doors.among[ROOT]:
             return []
         while self._queue:
             device = self._queue.popleft()
-            way = self._way_to(device)
-            used = {move[0] for move in way}
+            path = self._way_to(device)
+            used = {move[0] for move in path}
             last = self._doors.move_from(device, used)
             if last is not None:
-                return [*way, last]
+                return [*path, last]
             for partition, row_number in self._replicas(device):
                 if partition in used:
                     continue
@@ -123,13 +125,13 @@ class _Search:
                     step = partition, row_number, place
                     last = self._doors.move_from(place, {partition, *used})
                     if last is not None:
-                        return [*way, step, last]
+                        return [*path, step, last]
                 for place in self._space.places_for(counts, self._unreached):
                     self._reach(place, (device, (partition, row_number, place)))
         return []
 
     def _replicas(self, device: int) -> Iterator[Replica]:
-        """The replicas that may still move; `held` is older than the last moves."""
+        """Yields the drive's replicas that may still move. `held` does not reflect the latest moves."""
         for partition, row_number in self._held[device]:
             if self.looks_left <= 0:
                 return

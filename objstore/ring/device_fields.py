@@ -1,4 +1,4 @@
-"""Devices as dicts: how rings (JSON) and builders (pickle) write them. See doc/formats/rings.md."""
+"""Converts drives to and from the dicts that rings (JSON) and builders (pickle) store. See doc/formats/rings.md."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import Any
 
 from objstore.ring.model import Device, InvalidRing
 
-DEFAULT_REGION = 1  # Of devices written before there were regions.
+DEFAULT_REGION = 1  # The region of drives that were written before regions existed.
 
 
 def device_of(fields: object, device_id: int) -> Device:
-    """The Device of one dict at position device_id. Raises InvalidRing naming the field that is wrong.
+    """Parses the dict at position `device_id`. Raises InvalidRing, which names the invalid field.
 
-    Absent replication_ip and replication_port mean ip and port; absent region and meta, 1 and nothing. Unknown fields
-    are ignored.
+    replication_ip and replication_port default to ip and port, region defaults to 1, and meta to "". Unknown fields are
+    ignored.
     """
     if not isinstance(fields, Mapping):
         raise InvalidRing(f"device {device_id} is {_shown(fields)}: expected an object or null")
     ip = _text(fields, device_id, "ip")
     port = _integer(fields, device_id, "port")
     if _integer(fields, device_id, "id") != device_id:
-        raise InvalidRing(f"device {device_id} says its id is {fields['id']}: expected its position in the list")
+        raise InvalidRing(f"device {device_id} has the id {fields['id']}: expected its position in the list")
     return Device(
         device_id,
         _integer(fields, device_id, "region", DEFAULT_REGION),
@@ -38,7 +38,7 @@ def device_of(fields: object, device_id: int) -> Device:
 
 
 def fields_of(device: Device) -> dict[str, Any]:
-    """The dict of a Device, every field present: what rings store. Any: values are int, float or str."""
+    """Returns the dict that rings store for a drive, with all fields. Its values are int, float or str."""
     return {
         "id": device.id,
         "region": device.region,
@@ -55,7 +55,7 @@ def fields_of(device: Device) -> dict[str, Any]:
 
 def _integer(fields: Mapping[Any, Any], device_id: int, name: str, default: int | None = None) -> int:
     value = fields.get(name, default)
-    # Old tools wrote null for what they did not know.
+    # Old tools wrote null for unknown values.
     value = default if value is None else value
     if type(value) is not int or value < 0:
         raise InvalidRing(f"device {device_id} has {name} {_shown(value)}: expected a whole number")
@@ -66,13 +66,13 @@ def _text(fields: Mapping[Any, Any], device_id: int, name: str, default: str | N
     value = fields.get(name, default)
     value = default if value is None else value
     if type(value) is not str:
-        raise InvalidRing(f"device {device_id} has {name} {_shown(value)}: expected a text")
+        raise InvalidRing(f"device {device_id} has {name} {_shown(value)}: expected a string")
     return value
 
 
 def _weight(fields: Mapping[Any, Any], device_id: int) -> float:
     value: Any = fields.get("weight")
-    if type(value) not in (int, float) or not 0 <= value <= sys.float_info.max:  # Neither infinite nor not a number.
+    if type(value) not in (int, float) or not 0 <= value <= sys.float_info.max:  # This also rejects infinity and NaN.
         raise InvalidRing(f"device {device_id} has weight {_shown(value)}: expected a number, 0 or more")
     return float(value)
 

@@ -1,8 +1,9 @@
-"""Finding devices of a ring by what an operator knows about them. Pure.
+"""Finds the drives of a ring that match an operator's search value. Pure.
 
     [d<id>][r<region>][z<zone>][-][<ip>][:<port>][R[<replication ip>][:<replication port>]][/<device>][_<meta>]
 
-Every part is optional, one is needed; a device must match them all. meta matches as a part of the whole text.
+Every part is optional, but at least one is required. A drive has to match all given parts. The meta part matches a
+substring.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _SEARCH = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class DeviceSearch:
-    """What devices must have to be found; a field that is None matches any device."""
+    """The criteria of a search. A field that is None matches any drive."""
 
     id: int | None = None
     region: int | None = None
@@ -57,7 +58,7 @@ class DeviceSearch:
 
 
 def parsed_search(text: str) -> DeviceSearch:
-    """Raises ValueError with the form that is expected."""
+    """Parses a search value. Raises ValueError, which shows the expected form."""
     match = _SEARCH.match(text)
     if match is None or not any(match.groups()):
         raise ValueError(f"{text!r} describes no device: expected at least one part of {SEARCH_FORM}")
@@ -67,6 +68,6 @@ def parsed_search(text: str) -> DeviceSearch:
 
 
 def found(devices: Iterable[Device], searches: Iterable[DeviceSearch]) -> Iterator[Device]:
-    """The devices that any of the searches matches, in order of id."""
+    """Yields the drives that match any of the searches, in order of id."""
     wanted = list(searches)
     return (device for device in devices if any(search.matches(device) for search in wanted))

@@ -1,7 +1,7 @@
-"""How well the replicas of partitions are kept apart, and how well the load follows the weights: numbers for operators.
+"""Metrics for operators: how well replicas are kept apart, and how well the load follows the weights. Pure.
 
-Pure. The graph is what builders store: by tier, a list whose entry n counts the partitions that have n
-replicas there. A tier's name is (region,), (region, zone), (region, zone, ip) or (region, zone, ip, device id).
+Builders store the dispersion graph. It maps each tier to a list whose entry n counts the partitions with n replicas in
+that tier. A tier's name is (region,), (region, zone), (region, zone, ip) or (region, zone, ip, device id).
 """
 
 from __future__ import annotations
@@ -15,12 +15,16 @@ from objstore.ring.plan import DEVICE_LEVEL, Plan
 Tier = tuple[Hashable, ...]
 Graph = dict[Tier, list[int]]
 
-WORST_BALANCE = 999.99  # Of a device that holds partitions and should have none.
+WORST_BALANCE = 999.99  # The balance of a drive that holds partitions but should hold none.
 
 
 @dataclass(frozen=True, slots=True)
 class TierDispersion:
-    """One tier. most: replicas of a partition that an even spread puts here. histogram[n]: partitions with n here."""
+    """The dispersion of one tier.
+
+    most: The number of replicas of a partition that an even distribution puts in this tier.
+    histogram: Entry n counts the partitions with n replicas in this tier.
+    """
 
     tier: Tier
     part_count: int
@@ -30,7 +34,7 @@ class TierDispersion:
 
 
 def dispersion_graph(rows: Sequence[Row[int]], plan: Plan) -> Graph:
-    """Replicas without a device are left out."""
+    """Computes the dispersion graph, without the replicas that are not assigned to a drive."""
     partition_count = len(rows[0])
     histograms = [[0] * (len(rows) + 1) for _ in plan.parents]
     for partition in range(partition_count):
@@ -51,7 +55,7 @@ def dispersion_graph(rows: Sequence[Row[int]], plan: Plan) -> Graph:
 
 
 def tier_dispersions(graph: Graph, plan: Plan) -> Iterator[TierDispersion]:
-    """The dispersion of every tier that holds partitions, each followed by the tiers inside it."""
+    """Yields the dispersion of every tier that holds partitions, each followed by the tiers inside it."""
     for number in sorted(range(len(plan.names)), key=plan.names.__getitem__):
         tier = plan.names[number]
         if tier in graph:
@@ -62,9 +66,9 @@ def tier_dispersions(graph: Graph, plan: Plan) -> Iterator[TierDispersion]:
 
 
 def dispersion_percent(graph: Graph, plan: Plan) -> float:
-    """Replicas that share a tier with another one of their partition though there is room elsewhere, of all replicas.
+    """Returns the percentage of replicas that needlessly share a tier with another replica of their partition.
 
-    Counted at the worst of the four levels (regions, zones, hosts, devices). 0 is best.
+    The result is that of the worst of the four levels (regions, zones, hosts, drives). 0 is best.
     """
     excess, slots = [0] * (DEVICE_LEVEL + 1), [0] * (DEVICE_LEVEL + 1)
     for number, tier in enumerate(plan.names):
@@ -76,7 +80,7 @@ def dispersion_percent(graph: Graph, plan: Plan) -> float:
 
 
 def device_balance(part_count: int, weight: float, parts_per_weight: float) -> float:
-    """Percent that a device holds above (or below: negative) what its weight alone would give it."""
+    """Returns the percentage by which a drive is above its weighted share. It is negative for a drive below it."""
     wanted = weight * parts_per_weight
     if wanted <= 0:
         return WORST_BALANCE if part_count else 0.0

@@ -1,8 +1,9 @@
-"""Decides whether the drive that is mounted at a place is the one that belongs there, by its labels (drive_label.py).
+"""Decides from its labels (drive_label.py) whether a mounted drive is the one that belongs at its mount point.
 
 A drive without labels is new, or was written by Swift or an earlier release. It is accepted and labelled, unless its
 data was written with other hash secrets. Each decision is cached until the labels, the mount or the rings change, so a
-request pays one stat(). A drive that cannot be read is not refused here: whatever uses it reports that error.
+request costs one stat(). An unreadable drive is not refused here, because the operation that uses it reports that
+error.
 """
 
 from __future__ import annotations
@@ -20,9 +21,9 @@ from objstore.runtime.at_once import within
 from objstore.runtime.fs import Fs
 
 RECHECK_S = 60.0
-"""Age at which a cached decision is made again. This retries a label that could not be written."""
+"""The age at which a cached decision is made again. This also retries a label that could not be written."""
 READ_S = 1.0
-"""How long a listing waits for the labels of a folder that the rings do not name. It waits only once for a hung one."""
+"""How long a listing waits for the labels of a folder that the rings do not name. It waits once for a hung folder."""
 
 _log = logging.getLogger("objstore.drives")
 
@@ -35,10 +36,11 @@ class _Decision(NamedTuple):
 
 
 class DriveGuard:
-    """The guard (runtime/drive_guards.py) of one server's `devices` directory. Safe for threads.
+    """The guard (runtime/drive_guards.py) of one server's `devices` directory. Thread-safe.
 
-    foreign_file: returns a file which shows that a drive holds another cluster's data. fs: writes labels; without it
-    the guard only reads, and logs nothing."""
+    foreign_file: Returns a file which shows that a drive holds another cluster's data, or None.
+    fs: Writes labels. Without it, the guard only reads, and logs nothing.
+    """
 
     def __init__(
         self,
@@ -82,9 +84,10 @@ class DriveGuard:
         return problem
 
     def is_drive(self, name: str) -> bool:
-        """True for the drives that the rings name on this machine, and for those that they named at this server before.
+        """Returns True for a drive that the rings name on this node, or that they used to name at this server.
 
-        If the rings do not name this server, every folder counts that is not labelled for another place."""
+        If the rings do not name this server, every folder counts unless it is labelled for another place.
+        """
         places = self.places.current
         if name in places.on_machine:
             return True
@@ -97,7 +100,10 @@ class DriveGuard:
         )
 
     def _labels_in_time(self, name: str) -> Mapping[str, Label]:
-        """None are found on a folder that fails or hangs: a dead drive may stay mounted after it has left the rings."""
+        """Reads a folder's labels, and returns none if it fails or hangs.
+
+        A dead drive may stay mounted after it has left the rings.
+        """
 
         def read() -> Mapping[str, Label]:
             try:
@@ -140,5 +146,5 @@ class DriveGuard:
                     write_label(fs, f"{self._root}/{name}", ring_name, label)
                 except OSError as error:
                     # A full or read-only drive must go on serving reads and deletes.
-                    _log.warning("device=%s: its label cannot be written and will be retried: %s", name, error)
+                    _log.warning("device=%s: the drive's label cannot be written and will be retried: %s", name, error)
                     return

@@ -37,18 +37,18 @@ class Label:
         return f"{self.addresses[0]}/{self.name}"
 
     def describes(self, device: Device) -> bool:
-        """Either the id or the place identifies a device: set_info keeps the id, and a new ring keeps the place."""
+        """Returns whether the id or the place matches. set_info keeps a drive's id, and a new ring keeps its place."""
         is_same_place = self.name == device.device and not set(self.addresses).isdisjoint(addresses_of(device))
         return is_same_place or self.device_id == device.id
 
 
 def foreign_label(labels: Mapping[str, Label], cluster: str) -> Label | None:
-    """A label that another cluster wrote."""
+    """Returns a label that another cluster wrote, if there is one."""
     return next((label for label in labels.values() if label.cluster != cluster), None)
 
 
 def misplaced_label(labels: Mapping[str, Label], name: str, places: Places) -> Label | None:
-    """A label which shows that the drive mounted under this name is another device of the cluster. Pure."""
+    """Returns a label which shows that the drive mounted under this name is another drive of the cluster, if any."""
     if name not in places.own_names:
         return None
     for ring_name, label in labels.items():
@@ -58,14 +58,14 @@ def misplaced_label(labels: Mapping[str, Label], name: str, places: Places) -> L
         if ring_name in places.rings and name in ring.own:
             if not label.describes(ring.own[name]):
                 return label
-        # The label is of a ring that does not name this server's drive: of another kind, or of another policy.
+        # The label's ring does not name this server's drive, because it is of another kind or another policy.
         elif (label.addresses[0], label.name) in ring.places and not (label.name == name and name in ring.on_machine):
             return label
     return None
 
 
 def read_labels(drive: Path | str) -> dict[str, Label]:
-    """By ring name. A damaged label counts as absent. Raises OSError if the drive cannot be read."""
+    """Returns a drive's labels by ring name, without damaged ones. Raises OSError if the drive cannot be read."""
     try:
         names = sorted(os.listdir(f"{drive}/{DIRECTORY}"))
     except (FileNotFoundError, NotADirectoryError):
@@ -84,10 +84,10 @@ def read_labels(drive: Path | str) -> dict[str, Label]:
 
 
 def write_label(fs: Fs, drive: Path | str, ring_name: str, label: Label) -> None:
-    """Atomic and durable. Raises OSError."""
+    """Writes a label atomically and durably. Raises OSError."""
     directory = f"{drive}/{DIRECTORY}"
     try:
-        # Only the last level: a drive whose directory is gone must not be created again.
+        # Only the last level is created, so that the directory of a missing drive is not created again.
         os.mkdir(directory)
     except FileExistsError:
         pass
@@ -98,7 +98,7 @@ def write_label(fs: Fs, drive: Path | str, ring_name: str, label: Label) -> None
 
 
 def remove_labels(fs: Fs, drive: Path) -> None:
-    """The drive then takes on the identity of the place where it is used next. Raises OSError."""
+    """Removes all labels, so that the drive adopts the identity of the place where it is used next. Raises OSError."""
     labels = read_labels(drive)
     for ring_name in labels:
         fs.unlink(f"{drive}/{DIRECTORY}/{ring_name}")

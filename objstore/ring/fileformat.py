@@ -1,7 +1,7 @@
-"""Ring files: bytes on disk to a checked Ring and back. A gzip member whose plaintext begins with R1NG and a version.
+"""Reads, validates and writes ring files. A file is a gzip member whose plaintext begins with R1NG and a version.
 
-Nothing is ever unpickled here: the pickled rings of the first Swift releases (version 0) are refused. Whatever is wrong
-with a file is one RingFileError. Versions: format_v1, format_v2.
+This module never unpickles, so it rejects the pickled rings of the first Swift releases (version 0). Every problem with
+a file is raised as a RingFileError. v1.py and v2.py implement the two format versions.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 
 class RingFileError(DomainError):
-    """A ring file that cannot be used. One line: the path, and what is wrong."""
+    """A ring file cannot be used. The message is one line with the path and the problem."""
 
     def __init__(self, path: str | Path, reason: str) -> None:
         super().__init__(f"{path}: {reason}")
@@ -35,18 +35,17 @@ class RingFileError(DomainError):
 
 
 def load(path: str | Path) -> Ring:
-    """The ring of a file, every byte of it checked. Raises RingFileError, also when the file cannot be opened."""
+    """Reads and fully validates a ring file. Raises RingFileError, also if the file cannot be opened."""
     return _opened(path, read)
 
 
 def load_header(path: str | Path) -> RingHeader:
-    """What a ring says about itself, for who does not need the ring: its table is neither read nor checked. Raises
-    RingFileError."""
+    """Reads only the header of a ring file, without reading or validating its table. Raises RingFileError."""
     return _opened(path, _read_header)
 
 
 def read(file: BinaryIO) -> Ring:
-    """As load(), from an open file. Raises InvalidRing, OSError."""
+    """Reads and validates a ring from an open file. Raises InvalidRing or OSError."""
     reader = GzipReader(file)
     ring: Ring = _format_of(reader).read(reader)
     return ring
@@ -68,7 +67,7 @@ def _opened(path: str | Path, read_from: Callable[[BinaryIO], T]) -> T:
 
 
 def _format_of(reader: GzipReader) -> ModuleType:
-    """The module that reads what follows the preamble. Raises InvalidRing."""
+    """Reads the preamble, and returns the module of the file's format version. Raises InvalidRing."""
     magic, version = _PREAMBLE.unpack(reader.read(_PREAMBLE.size, "preamble"))
     if magic != MAGIC:
         raise InvalidRing(f"is not a ring: its content begins with {magic!r}, expected {MAGIC!r}")
@@ -85,9 +84,9 @@ def save(
     id_bytes: int = format_v2.DEFAULT_ID_BYTES,
     fs: Fs | None = None,
 ) -> None:
-    """Write a ring, mode 0644, so that readers see the old file or the new one. Raises OSError, RingFileError.
+    """Writes a ring atomically, with mode 0644. Raises OSError or RingFileError.
 
-    id_bytes: width of device ids, 2, 4 or 8; version 1 has only 2.
+    id_bytes: The size of a drive id: 2, 4 or 8. Version 1 supports only 2.
     """
     try:
         data = written(ring, Path(path).name, format_version, id_bytes=id_bytes)
@@ -99,9 +98,12 @@ def save(
 def written(
     ring: Ring, file_name: str, format_version: int = format_v1.VERSION, *, id_bytes: int = format_v2.DEFAULT_ID_BYTES
 ) -> bytes:
-    """The bytes of a ring file; equal rings of one name give equal bytes. Raises InvalidRing when ids do not fit."""
+    """Returns the bytes of a ring file, which are equal for equal rings with the same file name.
+
+    Raises InvalidRing if the ids do not fit.
+    """
     writer = GzipWriter(file_name.removesuffix(".gz"))
-    # Stored, not deflated, so that file(1) and people see the magic near the start of the file.
+    # The preamble is not compressed, so that the magic is visible near the start of the file, also to file(1).
     writer.write_stored(_PREAMBLE.pack(MAGIC, format_version))
     if format_version == format_v1.VERSION:
         return format_v1.write(writer, ring)

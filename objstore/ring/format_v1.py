@@ -1,4 +1,5 @@
-"""Version 1 of ring files, what Swift writes by default: one JSON header, then the table in the writer's byte order.
+"""Version 1 of the ring file format, which is Swift's default: a JSON header, then the table in the writer's byte
+order.
 
     plaintext of the gzip member:
       0     4   R1NG
@@ -8,7 +9,7 @@
                 [, objstore_moves]
       10+J  …   rows of 2-byte device ids
 
-Called by fileformat. See doc/formats/rings.md.
+ring_file.py calls this module. See doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _ID_BYTES = 2
 
 
 def read(reader: GzipReader) -> Ring:
-    """Read the ring that follows the magic and the version. Raises InvalidRing."""
+    """Reads the ring that follows the magic and the version. Raises InvalidRing."""
     fields = read_fields(reader)
     header = header_json.header_of(fields)
     row_count = math.ceil(header_json.replica_count(fields))
@@ -51,14 +52,17 @@ def read(reader: GzipReader) -> Ring:
 
 
 def read_fields(reader: GzipReader) -> dict[str, Any]:
-    """As read(), of the header alone."""
+    """Reads only the header. Raises InvalidRing."""
     (size,) = struct.unpack("!I", reader.read(4, "header's length"))
     header_json.check_size(size, "header")
     return header_json.parsed_object(reader.read(size, "header"), "header")
 
 
 def write(writer: GzipWriter, ring: Ring) -> bytes:
-    """What follows the magic and the version, and the end of the file. Raises InvalidRing when ids need more bytes."""
+    """Writes the rest of the file after the magic and the version, and returns the whole file.
+
+    Raises InvalidRing if the ids do not fit into two bytes.
+    """
     table = bytes_of(ring.rows, _ID_BYTES, sys.byteorder)
     header = header_json.written(
         {

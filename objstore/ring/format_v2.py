@@ -1,4 +1,4 @@
-"""Version 2 of ring files: sections with checksums that a reader can seek to, and device ids of 2, 4 or 8 bytes.
+"""Version 2 of the ring file format: seekable sections with checksums, and drive ids of 2, 4 or 8 bytes.
 
     plaintext of the gzip member: R1NG, big-endian 2, then blobs (big-endian u64 length, bytes):
       swift/ring/metadata     JSON: part_shift, dev_id_bytes, replica_count (true value), version [, next_part_power]
@@ -8,9 +8,11 @@
       index                   JSON: section -> [compressed start, start, compressed end, end, "sha256", digest]
     then u64 position of the index in the plaintext, u64 position in the compressed file.
 
-Sections begin and end at full flushes of the deflate stream; the last two numbers are stored blocks, so the 31 last
-bytes of a file have a fixed shape. A digest covers length and bytes of its blob. We read from front to back, and check
-the index at the end. Called by fileformat. See doc/formats/rings.md.
+Sections begin and end at full flushes of the deflate stream. The last two numbers are stored blocks, so the last 31
+bytes of a file have a fixed layout. A digest covers the length and the bytes of its blob. This module reads a file
+sequentially, and checks the index at the end.
+
+ring_file.py calls this module. See doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -40,15 +42,15 @@ _METADATA = "swift/ring/metadata"
 _DEVICES = "swift/ring/devices"
 _ASSIGNMENTS = "swift/ring/assignments"
 _DIGESTS = {"md5": hashlib.md5, "sha1": hashlib.sha1, "sha256": hashlib.sha256, "sha512": hashlib.sha512}
-_PREAMBLE_BYTES = 6  # magic and version
+_PREAMBLE_BYTES = 6  # The magic and the version.
 _LENGTH = struct.Struct("!Q")
 _TAIL = struct.Struct("!QQ")
-# Room for the index, and for sections that later versions of the writer may add after those we know.
+# This leaves space for the index, and for sections that later writers may add after the known ones.
 _MAX_REST_BYTES = 1 << 20
 
 
 class _Sections:
-    """Blobs in file order, remembered with their places until the index tells what they must be."""
+    """Reads blobs in file order, and keeps them with their positions until they can be checked against the index."""
 
     def __init__(self, reader: GzipReader) -> None:
         self._reader = reader
@@ -67,7 +69,7 @@ class _Sections:
         return data
 
     def check(self) -> None:
-        """Read to the end; every section is where the index says, and has the digest it says."""
+        """Reads to the end of the file, and checks the position and digest of every section against the index."""
         rest = self._reader.read_up_to(_MAX_REST_BYTES)
         self._reader.finish()
         index = self._index(rest)
@@ -84,7 +86,7 @@ class _Sections:
 
     def _index(self, rest: bytes) -> dict[str, Any]:
         if len(rest) < _LENGTH.size + _TAIL.size:
-            raise InvalidRing("is cut: it has no index")
+            raise InvalidRing("is truncated: it has no index")
         start = _TAIL.unpack_from(rest, len(rest) - _TAIL.size)[0] - self._position
         if not 0 <= start <= len(rest) - _TAIL.size - _LENGTH.size:
             raise InvalidRing("the position of the index is wrong")
@@ -95,7 +97,7 @@ class _Sections:
 
 
 def read(reader: GzipReader) -> Ring:
-    """Read the ring that follows the magic and the version. Raises InvalidRing."""
+    """Reads the ring that follows the magic and the version. Raises InvalidRing."""
     sections = _Sections(reader)
     fields = header_json.parsed_object(sections.read(_METADATA, header_json.MAX_JSON_BYTES), _METADATA)
     header = header_json.header_of(fields)
@@ -116,12 +118,15 @@ def read(reader: GzipReader) -> Ring:
 
 
 def read_fields(reader: GzipReader) -> dict[str, Any]:
-    """As read(), of the metadata alone, which only read() checks against the index."""
+    """Reads only the metadata. Unlike read(), this does not check it against the index. Raises InvalidRing."""
     return header_json.parsed_object(_Sections(reader).read(_METADATA, header_json.MAX_JSON_BYTES), _METADATA)
 
 
 def write(writer: GzipWriter, ring: Ring, id_bytes: int) -> bytes:
-    """What follows the magic and the version, and the end of the file. Raises InvalidRing when ids need more bytes."""
+    """Writes the rest of the file after the magic and the version, and returns the whole file.
+
+    Raises InvalidRing if the ids do not fit into `id_bytes`.
+    """
     table = bytes_of(ring.rows, id_bytes, "big")
     metadata = {
         "dev_id_bytes": id_bytes,
@@ -147,7 +152,7 @@ def write(writer: GzipWriter, ring: Ring, id_bytes: int) -> bytes:
 
 
 def _write_section(writer: GzipWriter, name: str, data: bytes) -> tuple[str, list[int | str]]:
-    """(name, its entry of the index). Stands between flushes, so that a reader can start and stop here."""
+    """Writes a section between two flushes, so that a reader can seek to it. Returns its name and its index entry."""
     start = writer.compressed_position, writer.plain_position
     blob = _LENGTH.pack(len(data)) + data
     writer.write(blob)

@@ -1,8 +1,8 @@
-"""The container of every ring file: one gzip member, read within bounds and written the same every time.
+"""The gzip member that contains a ring file, with bounded reads and deterministic writes.
 
-Reading takes exactly what the format asks for, so that a few kilobytes that inflate to gigabytes are refused before
-they are inflated. Bytes after the first member are never looked at. Writing is deterministic (fixed time, the file's
-name, level 9): equal rings give equal bytes, which tools compare by MD5.
+The reader inflates only as much as the format requests, so it rejects a small file that would expand to gigabytes
+before expanding it. Bytes after the first member are ignored. The writer uses a fixed time, the file's name and level
+9, so equal rings give equal bytes, which tools compare by MD5.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _INPUT_BYTES = 1 << 16
 
 
 class GzipReader:
-    """Sequential reads of the plaintext of a file's first gzip member. Raises InvalidRing for damage, or OSError."""
+    """Reads the plaintext of a file's first gzip member sequentially. Raises InvalidRing for damage, or OSError."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
@@ -28,14 +28,14 @@ class GzipReader:
         self._is_begun = False
 
     def read(self, size: int, what: str) -> bytes:
-        """Exactly size bytes of plaintext. what: named in the error when the file ends before."""
+        """Reads exactly `size` bytes. `what` names the data in the error if the file ends early."""
         data = self.read_up_to(size)
         if len(data) < size:
             raise InvalidRing(f"ends after {len(data)} of the {size} bytes of the {what}")
         return data
 
     def read_up_to(self, size: int) -> bytes:
-        """size bytes of plaintext, fewer only where the member ends."""
+        """Reads `size` bytes, or fewer at the end of the member."""
         pieces, missing = [], size
         while missing and not self._inflate.eof:
             piece = self._step(missing)
@@ -44,7 +44,7 @@ class GzipReader:
         return b"".join(pieces)
 
     def finish(self) -> None:
-        """The plaintext ends here: reads the checksum of the member, and refuses further bytes."""
+        """Verifies the member's checksum, and raises InvalidRing if there is more plaintext."""
         while not self._inflate.eof:
             if self._step(1):
                 raise InvalidRing("has more bytes than its header announces")
@@ -62,17 +62,17 @@ class GzipReader:
 
     def _check_input(self) -> None:
         if not self._compressed:
-            raise InvalidRing("is cut: the gzip data end too early" if self._is_begun else "is empty")
+            raise InvalidRing("is truncated: the gzip data ends too early" if self._is_begun else "is empty")
         if not self._is_begun and not GZIP_MAGIC.startswith(self._compressed[:2]):
             raise InvalidRing(f"is not a gzip file: it begins with {self._compressed[:8]!r}")
         self._is_begun = True
 
 
 class GzipWriter:
-    """Builds one member in memory. Sections that readers seek to are framed by flush()."""
+    """Builds one gzip member in memory. flush() delimits the sections that readers can seek to."""
 
     def __init__(self, name: str) -> None:
-        """name: what the member says the file is called, usually the ring's file name without .gz."""
+        """`name` is the file name to store in the member, usually that of the ring file without .gz."""
         self._compress = zlib.compressobj(9, zlib.DEFLATED, -15)
         file_name = name.encode("latin-1", "replace")
         self._out = bytearray(struct.pack("<4sLBB", b"\x1f\x8b\x08\x08", _MTIME, 2, 255) + file_name + b"\0")
@@ -81,7 +81,7 @@ class GzipWriter:
 
     @property
     def compressed_position(self) -> int:
-        """Where the next byte goes in the file; right only after flush() or write_stored()."""
+        """The file offset of the next byte. It is valid only after flush() or write_stored()."""
         return len(self._out)
 
     def write(self, data: bytes) -> None:
@@ -89,11 +89,14 @@ class GzipWriter:
         self._out += self._compress.compress(data)
 
     def flush(self) -> None:
-        """After this a raw inflater may start at compressed_position."""
+        """Flushes the stream, so that a raw inflater can start at compressed_position."""
         self._out += self._compress.flush(zlib.Z_FULL_FLUSH)
 
     def write_stored(self, data: bytes) -> None:
-        """An uncompressed block and an empty one: data lie at a known distance. Only after flush(), or first."""
+        """Writes an uncompressed block and an empty one, so that the data is at a known offset.
+
+        Call this only at the start or after flush().
+        """
         assert len(data) < 1 << 16
         self._count(data)
         self._out += struct.pack("<BHH", 0, len(data), len(data) ^ 0xFFFF) + data + b"\x00\x00\x00\xff\xff"
@@ -102,7 +105,8 @@ class GzipWriter:
         return bytes(self._out + self._compress.flush() + self._trailer())
 
     def finish_stored(self) -> bytes:
-        """As finish(), the end a final empty stored block: 5 bytes and the 8 of the trailer. Only after flush()."""
+        """Ends the file like finish(), with an empty stored block of 5 bytes and the trailer of 8. Call flush()
+        first."""
         return bytes(self._out + b"\x01\x00\x00\xff\xff" + self._trailer())
 
     def _count(self, data: bytes) -> None:

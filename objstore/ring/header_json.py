@@ -1,4 +1,4 @@
-"""The JSON parts of ring files: read within a bound, written one way (sorted keys, ASCII). Used by both versions."""
+"""The JSON parts of both ring file formats. Reads are bounded, and output is canonical (sorted keys, ASCII)."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import Any
 
 from objstore.ring.model import HASH_BITS, InvalidRing, RingHeader
 
-# A device takes about 200 bytes of JSON, so this is room for 300,000 of them.
+# A drive takes about 200 bytes of JSON, so this is enough for 300,000 drives.
 MAX_JSON_BYTES = 64 << 20
 
 
 def parsed(data: bytes, what: str) -> Any:
-    """The value of JSON text; Any because it is what the file says. Raises InvalidRing."""
+    """Parses JSON text. The result is typed Any because it comes unchecked from the file. Raises InvalidRing."""
     try:
         return json.loads(data)
     except (ValueError, RecursionError) as error:
@@ -21,7 +21,7 @@ def parsed(data: bytes, what: str) -> Any:
 
 
 def parsed_object(data: bytes, what: str) -> dict[str, Any]:
-    """As parsed(), of a JSON object."""
+    """Parses JSON text that has to be an object. Raises InvalidRing."""
     value = parsed(data, what)
     if not isinstance(value, dict):
         raise InvalidRing(f"the {what} is not a JSON object")
@@ -38,7 +38,7 @@ def written(value: object) -> bytes:
 
 
 def header_of(fields: dict[str, Any]) -> RingHeader:
-    """part_shift, version and next_part_power. Raises InvalidRing."""
+    """Reads part_shift, version and next_part_power. Raises InvalidRing."""
     return RingHeader(
         _bounded(fields, "part_shift", HASH_BITS),
         None if fields.get("version") is None else _bounded(fields, "version"),
@@ -47,14 +47,14 @@ def header_of(fields: dict[str, Any]) -> RingHeader:
 
 
 def header_fields(header: RingHeader) -> dict[str, int]:
-    """The inverse of header_of: what is not known is not written."""
+    """Converts a header to its JSON fields, and omits unknown values."""
     return {name: value for name, value in header._asdict().items() if value is not None}
 
 
 def replica_count(fields: dict[str, Any]) -> float:
-    """Raises InvalidRing."""
+    """Reads replica_count. Raises InvalidRing."""
     value: Any = fields.get("replica_count")
-    if type(value) not in (int, float) or not 0 < value <= sys.float_info.max:  # Neither infinite nor not a number.
+    if type(value) not in (int, float) or not 0 < value <= sys.float_info.max:  # This also rejects infinity and NaN.
         raise InvalidRing(f"replica_count is {value!r}: expected a number above 0")
     return float(value)
 

@@ -1,7 +1,7 @@
-"""Which devices of a ring are this node's: those that its own server is named by. Pure.
+"""Determines which drives of a ring belong to this node. Pure.
 
-A daemon works on a device when its replication address is one of this machine's and the port of the server whose ini
-file the daemon was started from. Several nodes on one machine have ports of their own.
+A daemon works on a drive if the drive's replication address is a local one, and its port is that of the server whose
+ini file the daemon was started with. Several nodes on one host have different ports.
 """
 
 from __future__ import annotations
@@ -13,7 +13,10 @@ from objstore.ring.model import Device, Ring
 
 
 def local_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[str, Device]:
-    """Device name → device. addresses: of this machine (runtime/netinfo.py), IPv6 ones in short form."""
+    """Returns this node's drives by name.
+
+    addresses: The local addresses (runtime/netinfo.py), with IPv6 addresses in short form.
+    """
     return {
         device.device: device
         for device in ring.devices
@@ -22,7 +25,7 @@ def local_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[str
 
 
 def served_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[str, Device]:
-    """As local_devices, for a server: those that it is named by, whether to clients or for replication."""
+    """Returns a server's drives like local_devices(), matching either the client or the replication address."""
     return {
         device.device: device
         for device in ring.devices
@@ -35,8 +38,10 @@ def served_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[st
 
 
 def is_named_here(ring: Ring, addresses: Collection[str], device: str) -> bool:
-    """Whether a device of that name is one of this machine's, under whatever port: a server of another port may share
-    the directory of devices, and what lies there is that server's to keep."""
+    """Returns whether the ring has a drive with this name at a local address, with any port.
+
+    A server with another port may share the directory of drives, and the data on such a drive belongs to that server.
+    """
     mine = set(addresses)
     return any(
         known is not None and known.device == device and {_short(known.ip), _short(known.replication_ip)} & mine
@@ -45,13 +50,16 @@ def is_named_here(ring: Ring, addresses: Collection[str], device: str) -> bool:
 
 
 def belongs_elsewhere(ring: Ring, addresses: Collection[str], port: int, device: str, partition: int) -> bool:
-    """Whether a partition on a device of this node is a handoff: the ring knows this node, and names others for the
-    partition. False where it does not know the node: it may be another cluster's, or the address not be ours."""
+    """Returns whether a local drive is a handoff for a partition.
+
+    Returns False if the ring does not contain this node at all, because the ring may belong to another cluster, or the
+    address may not be a local one.
+    """
     return is_handoff(ring, local_devices(ring, addresses, port), device, partition)
 
 
 def rank_of(ring: Ring, addresses: Collection[str], port: int, device: str, partition: int) -> int:
-    """Which of the partition's primaries a device of this node is, from 0; 0 for one that is none."""
+    """Returns a local drive's index among the primaries of a partition, or 0 if it is not a primary."""
     here = local_devices(ring, addresses, port).get(device)
     if here is None or partition >= ring.partition_count:
         return 0
@@ -59,7 +67,7 @@ def rank_of(ring: Ring, addresses: Collection[str], port: int, device: str, part
 
 
 def is_handoff(ring: Ring, named: Mapping[str, Device], device: str, partition: int) -> bool:
-    """As belongs_elsewhere. named: the devices of this node, by name."""
+    """Decides like belongs_elsewhere(), given this node's drives by name."""
     if not named:
         return False
     here = named.get(device)
@@ -69,7 +77,7 @@ def is_handoff(ring: Ring, named: Mapping[str, Device], device: str, partition: 
 
 
 def _short(ip: str) -> str:
-    """Host names stay as they are."""
+    """Returns an IP address in short form. A host name is returned unchanged."""
     try:
         return str(ipaddress.ip_address(ip))
     except ValueError:

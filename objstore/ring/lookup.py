@@ -1,9 +1,11 @@
-"""Which devices a partition is on, and where else to look: the order every Swift node computes alike.
+"""Computes the primaries and handoffs of a partition, in the same order as every Swift node.
 
-Pure functions over the rows of a ring: one row per replica, entry p of a row is the id of a device. The last row may be
-shorter (fractional replicas). A foreign proxy or replicator walks the same order, so it must match to the position:
-erasure coding takes the fragment number from it, and data parked on a handoff is found only where it is looked for.
-See doc/formats/rings.md.
+These are pure functions over the rows of a ring. Each row is one replica, and entry p of a row is a drive's id. The
+last row may be shorter, for a fractional replica count.
+
+Swift's proxies and replicators compute the same order, so it must match exactly. Erasure coding derives the fragment
+number from the position, and data on a handoff is found only if all nodes look in the same place. See
+doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -16,14 +18,15 @@ from dataclasses import dataclass
 from itertools import chain
 
 TIERS = 4
-_SPREAD_PARTITIONS = 65536  # At most about this many partitions are visited per pass.
+_SPREAD_PARTITIONS = 65536  # A walk visits at most about this many partitions.
 
 
 @dataclass(frozen=True, slots=True)
 class TierIndex:
-    """What the handoff walk compares.
+    """The failure domains that the search for handoffs compares.
 
-    keys: of each device in use, (region, (region, zone), (region, zone, ip), id); totals: distinct keys per tier.
+    keys: For each drive in use, (region, (region, zone), (region, zone, ip), id).
+    totals: The number of distinct keys in each tier.
     """
 
     keys: Mapping[int, tuple[Hashable, ...]]
@@ -31,12 +34,12 @@ class TierIndex:
 
     @classmethod
     def of(cls, keys: Mapping[int, tuple[Hashable, ...]]) -> TierIndex:
-        """keys: only of devices that own a partition; others are never reached and must not count."""
+        """Builds the index. `keys` has only drives that hold a partition, because a walk never reaches the others."""
         return cls(keys, tuple(len({device[tier] for device in keys.values()}) for tier in range(TIERS)))
 
 
 def primary_ids(rows: Sequence[Sequence[int]], partition: int) -> list[int]:
-    """Ids of the devices a partition is assigned to, in row order, repeats dropped."""
+    """Returns the ids of the drives that a partition is assigned to, in row order and without duplicates."""
     ids: list[int] = []
     for row in rows:
         if partition < len(row) and row[partition] not in ids:
@@ -45,21 +48,22 @@ def primary_ids(rows: Sequence[Sequence[int]], partition: int) -> list[int]:
 
 
 def partitions_of(rows: Sequence[array[int]], device: int) -> Iterator[int]:
-    """The partitions that are assigned to a device, in the order of rows, with repeats."""
+    """Yields the partitions that are assigned to a drive, in row order and with duplicates."""
     for row in rows:
         partition = -1
-        with suppress(ValueError):  # No more in this row.
+        with suppress(ValueError):  # The row has no further match.
             while True:
                 partition = row.index(device, partition + 1)
                 yield partition
 
 
 def handoff_ids(rows: Sequence[Sequence[int]], part_shift: int, partition: int, tiers: TierIndex) -> Iterator[int]:
-    """Every other device in use, those in the least related failure domains first. Lazy: callers stop early.
+    """Yields every other drive in use, starting with the most distant failure domains. Callers usually stop early.
 
-    Four walks over the partitions, each from a point that depends on the partition: devices in new regions, then in
-    new zones, on new hosts, and then all that is left. A walk may pass over partitions (the first one, as a rule, of a
-    small ring); devices that it has not met by that come last, where other implementations end.
+    There are four walks over the partitions, each from a start that depends on the partition. They find drives in new
+    regions, in new zones, on new hosts, and then all remaining drives. A walk may skip partitions, typically the first
+    one of a small ring. Drives that were missed for that reason come last, after the point where other implementations
+    stop.
     """
     used = set(primary_ids(rows, partition))
     seen = [{tiers.keys[device][tier] for device in used} for tier in range(TIERS)]
@@ -85,7 +89,7 @@ def handoff_ids(rows: Sequence[Sequence[int]], part_shift: int, partition: int, 
 
 
 def _walk(partition_count: int, part_shift: int, partition: int) -> Iterator[int]:
-    """The partitions whose devices are candidates, in order."""
+    """Yields the partitions whose drives are handoff candidates, in order."""
     digest = hashlib.md5(str(partition).encode("ascii"), usedforsecurity=False).digest()
     start = int.from_bytes(digest[:4], "big") >> part_shift
     step = max(1, partition_count // _SPREAD_PARTITIONS)

@@ -1,7 +1,8 @@
-"""A ring as servers use it: read-only, shared by every request of a process.
+"""The ring as servers use it: read-only, and shared by all requests of a process.
 
-A Ring is a table of device ids (a row per replica, an entry per partition) and the devices they stand for. It is made
-by fileformat.load or by a builder's to_ring, both of which have checked it; nothing here checks again.
+A Ring consists of a list of drives and a table of their ids, with one row for each replica and one entry for each
+partition. It comes from load() in formats/ring_file.py or from a builder's to_ring(). Both validate it, so this module
+does not.
 """
 
 from __future__ import annotations
@@ -17,19 +18,22 @@ from objstore.ring.lookup import TierIndex, handoff_ids, primary_ids
 HASH_BITS = 32
 _PARTITIONS_REMEMBERED = 8192
 
-Row = array  # of unsigned ints: "H", "I" or "Q"
+Row = array  # An array of unsigned integers, with type code "H", "I" or "Q".
 
 
 class InvalidRing(ValueError):
-    """Bytes or values that make no ring; the text is the reason, without a path."""
+    """The data is not a valid ring. The message gives the reason, without a path."""
 
 
 @dataclass(frozen=True, slots=True)
 class Device:
-    """One disk of the cluster. Its id is its position in the ring's list of devices.
+    """One drive of the cluster.
 
-    ip and port serve clients' requests, replication_ip and replication_port the daemons'; ip may be a host name.
-    device: the name of its directory. weight: its share of the partitions, relative to the others.
+    id: The drive's position in the ring's list of drives.
+    ip, port: The address for client requests. `ip` may be a host name.
+    replication_ip, replication_port: The address for the daemons' requests.
+    device: The name of the drive's directory.
+    weight: The drive's share of the partitions, relative to the other drives.
     """
 
     id: int
@@ -45,21 +49,23 @@ class Device:
 
     @property
     def tiers(self) -> tuple[int, tuple[int, int], tuple[int, int, str], int]:
-        """Its failure domains, the widest first. Addresses are those of clients' traffic."""
+        """The drive's failure domains, widest first. The host is identified by its address for client traffic."""
         return self.region, (self.region, self.zone), self.machine, self.id
 
     @property
     def machine(self) -> tuple[int, int, str]:
-        """What its servers share their fate with. The zone tells apart the nodes of a test cluster, which share their
+        """The node that holds the drive. The zone distinguishes the nodes of a test cluster, which share one
         address."""
         return self.region, self.zone, self.ip
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A device as the answer to one question. Primaries have an index, handoffs a handoff_index; both count from 0.
+    """A drive together with its role for one partition, as a ring lookup returns it.
 
-    The source of a moving replica has the index after the last primary, and in `shares` that of its destination.
+    index: The position of a primary, from 0. The source of a moving replica has the index after the last primary.
+    handoff_index: The position of a handoff, from 0.
+    shares: For the source of a moving replica, the index of its destination.
     """
 
     device: Device
@@ -73,7 +79,7 @@ class Node:
 
     @property
     def name(self) -> str:
-        """The device's directory name: the first segment of a backend path."""
+        """The drive's directory name, which is the first segment of a backend path."""
         return self.device.device
 
     @property
@@ -94,14 +100,14 @@ class Node:
 
 
 class Move(NamedTuple):
-    """A replica on its way from one device to another, by their ids (moves.py)."""
+    """The ids of the drives between which a replica is moving (moves.py)."""
 
     source: int
     destination: int
 
 
 class RingHeader(NamedTuple):
-    """What a ring says about itself beside its table. version: None in files that do not tell."""
+    """The properties of a ring apart from its table and drives. `version` is None if the file does not record one."""
 
     part_shift: int
     version: int | None = None
@@ -109,12 +115,13 @@ class RingHeader(NamedTuple):
 
 
 class Ring:
-    """Partition to devices. Immutable.
+    """An immutable mapping from partitions to drives.
 
-    rows: one per replica, each of 2^(32 - part_shift) device ids, but the last may be shorter.
-    devices: by id; None where a device was removed; device_count: of the others.
-    next_part_power: set while the partition power is being raised.
-    moves: by partition, the replicas whose source is still a member of the quorum.
+    rows: One row for each replica, with 2^(32 - part_shift) drive ids. The last row may be shorter.
+    devices: The drives by id, with None for a removed drive.
+    device_count: The number of drives that have not been removed.
+    next_part_power: Set while the partition power is being increased.
+    moves: The replicas whose source is still a member of the quorum, by partition.
     """
 
     __slots__ = (
@@ -146,7 +153,7 @@ class Ring:
         self.partition_count = 1 << (HASH_BITS - self.part_shift)
         self.replica_count: float = len(self.rows) - 1 + len(self.rows[-1]) / len(self.rows[0])
         self.device_count = sum(device is not None for device in self.devices)
-        # Nodes are values, so every partition shares them: one per device and position.
+        # Replica locations are immutable, so all partitions share one instance for each drive and position.
         self._nodes: dict[tuple[int, int], Node] = {}
         self._primaries: dict[int, tuple[Node, ...]] = {}
         self._tiers: TierIndex | None = None
@@ -160,23 +167,29 @@ class Ring:
         return RingHeader(self.part_shift, self.version, self.next_part_power)
 
     def partition(self, digest: bytes) -> int:
-        """The partition of a name's digest (core.hashing.HashSecrets.digest)."""
+        """Returns the partition of a name's digest (core.hashing.HashSecrets.digest)."""
         return partition_of(digest, self.part_shift)
 
     def primaries(self, partition: int) -> tuple[Node, ...]:
-        """Where the partition belongs; fewer than replica_count when a device holds it twice. Raises IndexError."""
+        """Returns the primaries of a partition. Raises IndexError.
+
+        There are fewer than replica_count if a drive holds the partition twice.
+        """
         found = self._primaries.get(partition)
         if found is None:
             found = self._find_primaries(partition)
-            # Asked several times per request. The few partitions of a busy moment are worth remembering, not all.
+            # A request looks up its partition several times. The cache holds only the partitions that are currently
+            # busy.
             if len(self._primaries) >= _PARTITIONS_REMEMBERED:
                 self._primaries.clear()
             self._primaries[partition] = found
         return found
 
     def members(self, partition: int) -> tuple[Node, ...]:
-        """The devices that keep the partition and form its quorums: the primaries, followed by the source of a moving
-        replica. Raises IndexError."""
+        """Returns the drives that store a partition and form its quorums. Raises IndexError.
+
+        These are the primaries, followed by the source of a moving replica.
+        """
         primaries = self.primaries(partition)
         move = self.moves.get(partition)
         if move is None:
@@ -200,7 +213,8 @@ class Ring:
         return tuple(nodes)
 
     def handoffs(self, partition: int) -> Iterator[Node]:
-        """Every other device in use, best stand-in first. Lazy. Raises IndexError for a partition it does not have."""
+        """Yields every other drive in use, lazily and best handoff first. Raises IndexError for an invalid
+        partition."""
         self._check(partition)
         ids = handoff_ids(self.rows, self.part_shift, partition, self._tier_index())
         return (Node(self._device(device), handoff_index=position) for position, device in enumerate(ids))
@@ -215,7 +229,7 @@ class Ring:
         return device
 
     def _tier_index(self) -> TierIndex:
-        # Made at the first question for a handoff: most processes never ask, and it walks the whole table.
+        # The index is built on first use, because that reads the whole table and most processes never need a handoff.
         if self._tiers is None:
             used: set[int] = set().union(*self.rows)
             self._tiers = TierIndex.of({device: self._device(device).tiers for device in used})

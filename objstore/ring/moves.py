@@ -1,8 +1,8 @@
-"""Replicas that are moving from one device to another, and how a ring file lists them. Pure.
+"""Replicas that are moving from one drive to another, and how a ring file lists them. Pure.
 
 A ring's table names the destination of a moving replica. The list of moves names its source, which stays in the
 partition's quorum until the destination is in sync (doc/decisions/0027-joint-quorums.md). A partition has at most one
-move. The list is one more key in the JSON header of a ring file, which Swift and earlier releases ignore:
+move. The list is an additional key in the JSON header of a ring file, which Swift and earlier releases ignore:
 
     "objstore_moves": [{"from": 2, "to": 4, "partitions": [7, 19, 23]}, …]
 """
@@ -20,10 +20,13 @@ KEY = "objstore_moves"
 
 
 def moves_between(before: Ring, after: Ring, unfinished: Mapping[int, Move]) -> dict[int, Move]:
-    """The moves that are in progress once `after` has replaced `before`, by partition.
+    """Returns the moves that are in progress once `after` has replaced `before`, by partition.
 
-    unfinished: the moves of `before` whose destination may not be in sync yet. Such a move keeps its source, also where
-    the replica has been given another destination. A device that `after` does not have is no source."""
+    unfinished: The moves of `before` whose destination may not be in sync yet. Such a move keeps its source, even if
+    the replica has been given another destination.
+
+    A drive that is not in `after` is never a source.
+    """
     if before.partition_count != after.partition_count:
         return {}
     found: dict[int, Move] = {}
@@ -44,7 +47,7 @@ def moves_between(before: Ring, after: Ring, unfinished: Mapping[int, Move]) -> 
 
 
 def moves_fields(moves: Mapping[int, Move]) -> dict[str, object]:
-    """The header fields that list these moves; none for a ring without moves."""
+    """Returns the header fields that list these moves. A ring without moves has none."""
     grouped: dict[Move, list[int]] = {}
     for partition, move in sorted(moves.items()):
         grouped.setdefault(move, []).append(partition)
@@ -53,7 +56,10 @@ def moves_fields(moves: Mapping[int, Move]) -> dict[str, object]:
 
 
 def moves_of(fields: Mapping[str, Any], rows: Sequence[Row[int]], devices: Sequence[Device | None]) -> dict[int, Move]:
-    """The inverse of moves_fields, checked against the table. Any: whatever the file says. Raises InvalidRing."""
+    """Parses the fields of moves_fields() and checks them against the table. Raises InvalidRing.
+
+    The values are typed Any because they come unchecked from the file.
+    """
     entries = fields.get(KEY, [])
     if not isinstance(entries, list):
         raise InvalidRing(f"{KEY} is not a list")
@@ -84,13 +90,13 @@ def _changed(before: Ring, after: Ring) -> set[int]:
 
 
 def _destinations(old: Sequence[int], new: Sequence[int]) -> dict[int, int]:
-    """Maps each device that loses its replica of a partition to the device that receives it."""
-    gone, come = [each for each in old if each not in new], [each for each in new if each not in old]
-    return dict(zip(gone, come, strict=True))
+    """Maps each drive that loses its replica of a partition to the drive that receives it."""
+    removed, added = [each for each in old if each not in new], [each for each in new if each not in old]
+    return dict(zip(removed, added, strict=True))
 
 
 def _is_kept(before: Ring, after: Ring, device_id: int) -> bool:
-    """Whether the id stands for the same drive in both rings."""
+    """Returns whether the id refers to the same drive in both rings."""
     old, new = before.devices[device_id], after.devices[device_id] if device_id < len(after.devices) else None
     return old is not None and new is not None and old.device == new.device
 

@@ -1,8 +1,8 @@
-"""A device as an operator describes it: the text form of the ring builder, and what makes a device acceptable. Pure.
+"""Parses and validates an operator's description of a drive, in the ring builder's text form. Pure.
 
     [r<region>]z<zone>-<ip>:<port>[R<replication ip>:<replication port>]/<device>[_<meta>]
 
-IPv6 addresses stand in brackets; a host may be a name. See doc/formats/rings.md.
+IPv6 addresses are written in brackets, and a host may be given by name. See doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -24,14 +24,16 @@ _INFO = re.compile(rf"(?:{_HOST})?(?::(\d+))?(?:R{_HOST}?(?::(\d+))?)?(?:/([^/_]
 _HOST_NAME = re.compile(r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)(\.(?!-)[A-Za-z0-9-]{1,63}(?<!-))*\Z")
 _PORT_MAX = 65535
 _NUMBER_MAX = (1 << 31) - 1
-_ID_MAX = 1 << 20  # A ring lists every id up to the highest; this bounds the holes.
+_ID_MAX = 1 << 20  # A ring lists every id up to the highest, so this bounds the number of unused entries.
 
 
 @dataclass(frozen=True, slots=True)
 class NewDevice:
-    """A device to be added. id: None for the first free one. region: None when the operator named none (1 is used).
+    """A drive that is to be added.
 
-    Without replication_ip and replication_port the daemons use ip and port.
+    region: None if the operator gave no region, which means 1.
+    replication_ip, replication_port: If they are None, the daemons use ip and port.
+    id: None selects the first free id.
     """
 
     zone: int
@@ -62,7 +64,7 @@ class NewDevice:
 
 
 def parsed_device(text: str, weight: float) -> NewDevice:
-    """Raises ValueError with the form that is expected."""
+    """Parses the description of a drive. Raises ValueError, which shows the expected form."""
     match = _TEXT.match(text)
     if match is None:
         raise ValueError(f"{text!r} describes no device: expected {DEVICE_FORM}")
@@ -81,9 +83,9 @@ def parsed_device(text: str, weight: float) -> NewDevice:
 
 
 def parsed_info(text: str) -> dict[str, str | int]:
-    """Fields of a Device that <ip>:<port>[R<ip>:<port>][/<device>][_<meta>] changes. Raises ValueError.
+    """Parses <ip>:<port>[R<ip>:<port>][/<device>][_<meta>] into the fields of a Device that it changes.
 
-    Every part is optional, one is needed.
+    Every part is optional, but at least one is required. Raises ValueError.
     """
     match = _INFO.match(text)
     names = ("ip", "port", "replication_ip", "replication_port", "device", "meta")
@@ -96,7 +98,7 @@ def parsed_info(text: str) -> dict[str, str | int]:
 
 
 def normal_host(host: str) -> str:
-    """An address as rings store it: IPv6 in its normal form and without brackets; names in lower case."""
+    """Returns a host as rings store it: an IPv6 address in normal form without brackets, and a name in lower case."""
     bare = host[1:-1] if host.startswith("[") and host.endswith("]") else host
     try:
         return socket.inet_ntop(socket.AF_INET6, socket.inet_pton(socket.AF_INET6, bare))
@@ -105,7 +107,7 @@ def normal_host(host: str) -> str:
 
 
 def check_device(device: Device) -> None:
-    """Raises ValueError naming the field that no server could work with."""
+    """Raises ValueError, which names the field, if a drive has a value that no server could use."""
     for name, value, most in (
         ("id", device.id, _ID_MAX),
         ("region", device.region, _NUMBER_MAX),
@@ -119,7 +121,7 @@ def check_device(device: Device) -> None:
     for name, host in (("ip", device.ip), ("replication ip", device.replication_ip)):
         if not _is_host(host):
             raise ValueError(f"{name} is {host!r}: expected an IPv4 or IPv6 address or a host name")
-    # The name is the first segment of every backend path, as it is.
+    # The name is used without encoding as the first segment of every backend path.
     if not device.device or device.device in (".", "..") or quote(device.device, safe="") != device.device:
         raise ValueError(f"device name is {device.device!r}: expected letters, digits and any of _.-~")
     if not 0 <= device.weight < float("inf"):
@@ -130,6 +132,6 @@ def _is_host(host: str) -> bool:
     try:
         ipaddress.ip_address(host)
     except ValueError:
-        # A name whose last label is a number would be taken for a mistyped address.
+        # A name whose last label is a number is treated as a mistyped address.
         return bool(_HOST_NAME.match(host)) and not host.rpartition(".")[2].isdigit()
     return True

@@ -1,4 +1,4 @@
-"""Where the rings place devices, seen from one storage server. The partition tables are not kept in memory."""
+"""The addresses and names of the rings' drives, as one storage server sees them. Partition tables are not kept."""
 
 from __future__ import annotations
 
@@ -17,14 +17,19 @@ from objstore.runtime.listen import Address, shown
 from objstore.runtime.netinfo import local_addresses
 
 RELOAD_S = 1.0
-"""Interval between checks for changed ring files."""
+"""The interval between checks for changed ring files."""
 _SUFFIX = ".ring.gz"
 
 
 @dataclass(frozen=True, slots=True)
 class RingPlaces:
-    """One ring. own: this server's devices by name. on_machine: the names of this machine's devices, at any port.
-    places: (address, name) of every device. part_shifts: has two values while the partition power is being raised."""
+    """The drives of one ring.
+
+    own: This server's drives, by name.
+    on_machine: The names of this node's drives, at any port.
+    places: The (address, name) of every drive.
+    part_shifts: The ring's part shift. There are two values while the partition power is being increased.
+    """
 
     own: Mapping[str, Device]
     on_machine: frozenset[str]
@@ -43,10 +48,14 @@ class RingPlaces:
 
 
 class Places:
-    """All rings at one moment. kind: account, container or object. rings: those of that kind, by name.
+    """A snapshot of the drives of all rings.
 
-    own_names, own_addresses: of this server's devices; both are empty if the rings do not name the server.
-    on_machine: names of this machine's devices in any ring. of_other_kinds: addresses of other kinds of server only."""
+    kind: The server's kind: account, container or object.
+    rings: The rings of that kind, by name.
+    own_names, own_addresses: Those of this server's drives. Both are empty if the rings do not name the server.
+    on_machine: The names of this node's drives in any ring.
+    of_other_kinds: The addresses that only servers of other kinds have.
+    """
 
     def __init__(self, kind: str, rings: Mapping[str, RingPlaces]) -> None:
         self.kind = kind
@@ -60,17 +69,17 @@ class Places:
         self.of_other_kinds = {address for ring in rings.values() for address, _ in ring.places} - self.addresses
 
     def has(self, address: str, name: str) -> bool:
-        """Whether a ring of this kind has a device at this address with this name."""
+        """Returns whether a ring of this kind has a drive with this address and name."""
         return any((address, name) in ring.places for ring in self.rings.values())
 
 
 class LivePlaces:
-    """Follows the ring files of a directory. Safe for threads: each Places is immutable and is replaced as a whole."""
+    """Follows the ring files of a directory. Thread-safe, because each Places is immutable and replaced as a whole."""
 
     def __init__(
         self, swift_dir: Path, kind: str, address: Address, monotonic: Callable[[], float] = time.monotonic
     ) -> None:
-        """address: the server's bind_ip and bind_port."""
+        """`address` is the server's bind_ip and bind_port."""
         self.address = address
         self._swift_dir = swift_dir
         self._monotonic = monotonic
@@ -101,7 +110,7 @@ class LivePlaces:
             self._places, self._loaded = Places(self._places.kind, rings), loaded
 
     def _load(self, name: str, signature: tuple[int, ...]) -> tuple[tuple[int, ...], RingPlaces | None]:
-        """A damaged file leaves the previous ring in use, as in ring/reload.py, which also reports it."""
+        """Loads a changed file. If it is damaged, the previous ring stays in use; ring/reload.py logs the error."""
         known = self._loaded.get(name, ((), None))
         if known[0] == signature:
             return known
@@ -113,15 +122,15 @@ class LivePlaces:
 
 @lru_cache(maxsize=64)
 def _ring_places(path: Path, signature: tuple[int, ...], address: Address) -> RingPlaces:
-    """Cached by the file's signature, because all daemons of a process follow the same files."""
+    """Loads a ring's drives. The result is cached by signature, because all daemons of a process use the same files."""
     return RingPlaces.of(load(path), local_addresses(address[0]), address[1])
 
 
 def kind_of(ring_name: str) -> str:
-    """object-1 -> object."""
+    """Returns the kind of a ring: "object" for "object-1"."""
     return ring_name.partition("-")[0]
 
 
 def addresses_of(device: Device) -> tuple[str, str]:
-    """host:port for client traffic, and for replication."""
+    """Returns a drive's host:port for client traffic and for replication."""
     return shown((device.ip, device.port)), shown((device.replication_ip, device.replication_port))

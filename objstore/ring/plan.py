@@ -1,12 +1,13 @@
-"""How many replicas of a partition each region, zone, host and device ought to hold, on average. Pure.
+"""Computes the average number of replicas of a partition that each region, zone, host and drive should hold. Pure.
 
-Three answers to that question:
-  weighted    by weight alone; no device holds more than one replica of a partition while there are devices enough
-  dispersed   as weighted, but no tier holds more replicas of one partition than an even spread would need
-  overload    between the two: devices take up to `overload` more than their weighted share for the sake of dispersion
+There are three sets of shares:
 
-A Plan is a tree of numbered tiers: 0 is the whole cluster, its children are regions, then zones, hosts and devices.
-See doc/formats/rings.md and doc/decisions/0003-ring-rebalance.md.
+  weighted    by weight alone; no drive holds two replicas of a partition as long as there are enough drives
+  dispersed   like weighted, but no tier holds more replicas of one partition than an even distribution requires
+  overload    between the two: drives take up to `overload` more than their weighted share to improve dispersion
+
+A TierPlan is a tree of numbered tiers. Tier 0 is the whole cluster, and the levels below it are regions, zones, hosts
+and drives. See doc/formats/rings.md and doc/decisions/0003-ring-rebalance.md.
 """
 
 from __future__ import annotations
@@ -23,20 +24,25 @@ _EPSILON = 1e-9
 
 
 class Plan:
-    """Shares of all tiers for one set of devices. Read-only once made.
+    """The shares of all tiers for one set of drives. Read-only after construction.
 
-    share: replicas per partition by tier number; parallel to parents, children, devices (id, or -1 for wider tiers),
-    levels (0 root … 4 device) and spread (most replicas of one partition that an even spread puts there).
+    These lists are indexed by tier number:
+
+    share: The replicas per partition.
+    parents, children: The structure of the tree.
+    devices: The drive's id, or -1 for a wider tier.
+    levels: From 0 for the root to 4 for a drive.
+    spread: The largest number of replicas of one partition that an even distribution puts in the tier.
     """
 
     def __init__(self, devices: Iterable[Device], replicas: float, overload: float = 0.0) -> None:
-        """devices: those of weight 0 get tiers without a share. Raises ValueError when none has a weight."""
+        """Drives with weight 0 get tiers without a share. Raises ValueError if no drive has a weight."""
         self.replicas = replicas
         self.parents: list[int] = []
         self.children: list[list[int]] = []
         self.levels: list[int] = []
         self.devices: list[int] = []
-        self.names: list[tuple[Any, ...]] = []  # Any: region and zone are int, hosts str, ids int
+        self.names: list[tuple[Any, ...]] = []  # Any, because regions, zones and ids are int, and hosts are str.
         self.paths: dict[int, tuple[int, int, int, int]] = {}
         self._add(-1, -1, ())
         weights = self._add_devices(devices)
@@ -61,7 +67,7 @@ class Plan:
         return number
 
     def _add_devices(self, devices: Iterable[Device]) -> dict[int, float]:
-        """Weights by tier number of the devices that have one."""
+        """Adds the drives to the tree. Returns the weights that are above 0, by tier number."""
         weights: dict[int, float] = {}
         known: dict[tuple[Any, ...], int] = {}
         for device in sorted(devices, key=lambda device: device.id):
@@ -84,16 +90,17 @@ class Plan:
     # Shares
 
     def _device_capacity(self, weights: dict[int, float]) -> list[int]:
-        """Replicas of one partition that fit under each tier: one a device, or as many as needed when they are few."""
+        """Returns the replicas of one partition that fit in each tier: one per drive, or more if there are too few
+        drives."""
         each = max(1, math.ceil(self.replicas / len(weights) - _EPSILON))
         return [int(count) for count in self._summed({number: float(each) for number in weights})]
 
     def _device_caps(self, weights: dict[int, float]) -> dict[int, float]:
-        # With fewer devices than replicas weight means nothing: every device holds every partition.
+        # With fewer drives than replicas, weights have no effect: every drive holds every partition.
         return {number: max(1.0, self.replicas / len(weights)) for number in weights}
 
     def _summed(self, device_values: dict[int, float]) -> list[float]:
-        """Values of devices added up through the tiers."""
+        """Sums the values of drives for every tier."""
         totals = [0.0] * len(self.parents)
         for number, value in device_values.items():
             while number >= 0:
@@ -112,7 +119,7 @@ class Plan:
         return spread
 
     def _top_down(self, caps: Sequence[float]) -> list[float]:
-        """The weighted shares with every tier held at its cap, the rest going to its siblings by weight."""
+        """Returns the weighted shares with every tier limited to its cap. The excess goes to its siblings by weight."""
         share = [0.0] * len(self.parents)
         share[ROOT] = self.replicas
         for number, children in enumerate(self.children):
@@ -123,7 +130,7 @@ class Plan:
         return share
 
     def _required_overload(self) -> float:
-        """The least overload that gives the dispersed shares; 0.1 means 10 % more than its weight for some device."""
+        """Returns the smallest overload that gives the dispersed shares. 0.1 means that some drive takes 10 % extra."""
         ratios = (
             self._dispersed[number] / self.weighted[number]
             for number in self._device_numbers()
@@ -145,9 +152,10 @@ class Plan:
 
 
 def whole_targets(plan: Plan, partition_count: int, slots: int, holds: Callable[[int], int]) -> list[int]:
-    """The shares as whole numbers of partition replicas by tier, each rounded up or down, adding up at every tier.
+    """Rounds the shares to whole numbers of partition replicas, so that each tier's children add up to its own number.
 
-    slots: replicas of all partitions. holds(tier): how many it holds now; who holds the odd one already, keeps it.
+    slots: The number of replicas of all partitions.
+    holds(tier): Returns the number that a tier holds now. A tier that already holds an extra replica keeps it.
     """
     targets = [0] * len(plan.parents)
     targets[ROOT] = slots
@@ -169,15 +177,15 @@ def whole_targets(plan: Plan, partition_count: int, slots: int, holds: Callable[
         )
         for position in range(odd):
             targets[candidates[position % len(candidates)]] += 1
-        for position in range(-odd):  # Rounding errors only.
+        for position in range(-odd):  # This only corrects rounding errors.
             targets[candidates[-1 - position % len(candidates)]] -= 1
     return targets
 
 
 def _filled(total: float, weights: dict[int, float], caps: dict[int, float]) -> dict[int, float]:
-    """total divided by weight, none above its cap, what is cut off going to the others by weight."""
+    """Divides `total` by weight, with no share above its cap. The excess goes to the others by weight."""
     filled: dict[int, float] = {}
-    # The fullest for their weight first: whoever is not capped then, never will be.
+    # The lowest cap per weight comes first, so a share that is not capped in its turn never will be.
     order = sorted(weights, key=lambda number: caps[number] / weights[number])
     weight_left, left = math.fsum(weights.values()), total
     for number in order:
@@ -189,7 +197,7 @@ def _filled(total: float, weights: dict[int, float], caps: dict[int, float]) -> 
 
 
 def _even_spread(replicas: int, capacities: Sequence[int]) -> int:
-    """The least number that, as the most for every child, still makes room for all replicas."""
+    """Returns the smallest limit per child that still leaves space for all replicas."""
     most = 0
     while sum(min(most, capacity) for capacity in capacities) < min(replicas, sum(capacities)):
         most += 1

@@ -1,14 +1,19 @@
-"""Who holds which partition: the smallest change that makes a table fit its devices. Pure; the same for the same seed.
+"""The rebalance algorithm, which makes the smallest change that fits a table to its drives.
 
-Called by builder.RingBuilder. Steps, each keeping what the ones before have reached:
-  1. place      lost and new replicas. A table without any is filled by sampling.
-  2. disperse   partitions with more replicas in a tier than it should have, or fewer: one replica of each moves
-  3. balance    replicas go from devices with too many to devices with too few, wherever dispersion does not suffer
-  4. chain      what is left over goes by way of third devices (chains)
-One replica of a partition moves per rebalance, and none that moved less than min_part_hours ago, so that two of three
-are always where everybody expects them. Lost replicas know no such rule; nor does a replica that shares its host or
-device with another one and can go where none is: one fault would take both, and the other one stays.
-doc/decisions/0003-ring-rebalance.md.
+It is pure, and deterministic for a given seed. RingBuilder calls it. Each step preserves the results of the earlier
+ones:
+
+  1. place      assigns lost and new replicas. An empty table is filled by sampling (sampling.py).
+  2. disperse   moves one replica of each partition that has too many or too few replicas in a tier.
+  3. balance    moves replicas from overfull to underfull drives, wherever that does not harm dispersion.
+  4. chain      moves the remaining surplus through intermediate drives (chains.py).
+
+A rebalance moves at most one replica of a partition, and none if the partition moved less than min_part_hours ago. Two
+of three replicas are therefore always where every node expects them. Lost replicas are exempt from this rule. So is a
+replica that shares its host or drive with another one and can move to a host without any, because one failure would
+destroy both, and the other one stays in place.
+
+See doc/decisions/0003-ring-rebalance.md.
 """
 
 from __future__ import annotations
@@ -29,11 +34,13 @@ NO_FAULTS = (0, 0, 0, 0)
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """A new table, and what came of it.
+    """A new table, with statistics of the rebalance.
 
-    changed: per partition, 1 when a replica of it has another device. moved_count, placed_count: replicas that changed
-    device, and that had none. misplaced_count: partitions that another rebalance could disperse better; surplus_count:
-    replicas still to move to devices that lack them.
+    changed: For each partition, 1 if one of its replicas has a new drive.
+    moved_count: The replicas that moved to another drive.
+    placed_count: The replicas that had no drive before.
+    misplaced_count: The partitions that another rebalance could disperse better.
+    surplus_count: The replicas that still have to move to underfull drives.
     """
 
     rows: list[Row[int]]
@@ -45,9 +52,11 @@ class Outcome:
 
 
 def rebalance(rows: Sequence[Row[int]], plan: Plan, is_locked: Callable[[int], bool], random: Random) -> Outcome:
-    """The table after one rebalance. rows: left alone; entries without a device have all bits set.
+    """Returns the table after one rebalance.
 
-    Every device in rows must be in the plan, every row but the last be full. is_locked(partition): moved too recently.
+    rows: The current table, which is not modified. Unassigned entries have all bits set. Every drive in it must be in
+    the plan, and every row but the last must be full.
+    is_locked(partition): Returns whether the partition has moved too recently to move again.
     """
     space = Workspace([row[:] for row in rows], plan, is_locked, random)
     lost = _lost_replicas(space)
@@ -62,7 +71,7 @@ def rebalance(rows: Sequence[Row[int]], plan: Plan, is_locked: Callable[[int], b
 
 
 def _lost_replicas(space: Workspace) -> dict[int, list[int]]:
-    """Numbers of the rows without a device, by partition."""
+    """Releases the unassigned replicas, and returns their row numbers by partition."""
     lost: dict[int, list[int]] = {}
     for number, row in enumerate(space.rows):
         position = -1
@@ -74,10 +83,10 @@ def _lost_replicas(space: Workspace) -> dict[int, list[int]]:
 
 
 def _fill(space: Workspace) -> None:
-    """Everything anew."""
+    """Assigns all replicas of an empty table."""
     count = space.partition_count
     samples = list(Sampler(space.plan, space.target, space.random).samples(count))
-    # Partitions beyond the end of a short last row have one replica less; samples are as short as targets demand.
+    # Partitions beyond the end of a short last row have one replica fewer. The targets make as many samples short.
     samples.sort(key=len, reverse=True)
     split = len(space.rows[-1])
     head, tail = samples[:split], samples[split:]
@@ -112,7 +121,7 @@ def _disperse(space: Workspace) -> None:
         better: tuple[int, int] | None = None
         is_held_back = space.is_held_back(partition)
         replicas = space.huddled(partition) if is_held_back else space.replicas(partition)
-        # The fullest device's replica first: of equal cures the one that also helps the balance is taken.
+        # The fullest drive's replica is tried first, so that of equally good moves the one that improves balance wins.
         for row_number, device in sorted(replicas, key=lambda it: -space.surplus(it[1])):
             counts = space.counts_without(partition, device)
             place = _best_place(space, counts)

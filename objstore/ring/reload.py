@@ -1,7 +1,7 @@
-"""A ring that follows its file: operators replace ring files under running servers.
+"""A ring that is reloaded when its file changes, because operators replace ring files while servers run.
 
-One per ring and process. Nothing runs in the background: whoever asks for the ring pays for a stat, at most once per
-interval. A file that cannot be used never replaces a ring that can. See doc/formats/rings.md.
+Each process has one instance for each ring. There is no background task: an access checks the file with stat(), at most
+once per interval. An invalid file never replaces a valid ring. See doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -18,14 +18,16 @@ from objstore.runtime.clock import Clock, SystemClock
 
 CHECK_INTERVAL_S = 15.0
 GRACE_INTERVALS = 2
-"""For how many intervals after the arrival of a ring file the previous placement of a moving replica still counts: one
-for the file to reach every other machine, and one for the processes there to reload it."""
+"""The number of intervals after a ring file arrives for which the previous placement of a moving replica still counts.
+
+One interval lets the file reach every other node, and one lets the processes there reload it.
+"""
 
 _logger = logging.getLogger(__name__)
 
 
 class ReloadingRing:
-    """The ring of a file, read again when the file has changed."""
+    """The ring in a file, which is loaded again when the file has changed."""
 
     def __init__(self, path: str | Path, interval_s: float = CHECK_INTERVAL_S, clock: Clock | None = None) -> None:
         self.path = Path(path)
@@ -34,12 +36,12 @@ class ReloadingRing:
         self._ring: Ring | None = None
         self._checked_s = 0.0
         self._missed_s = self._known_s = self._grace_end_s = -math.inf
-        # What the file was when it was last read, well or not: a bad file is neither read nor reported again.
+        # The file's signature at the last attempt to load it, so that an invalid file is read and reported only once.
         self._signature: tuple[int, ...] | None = None
 
     @property
     def current(self) -> Ring:
-        """The ring. Raises RingFileError only as long as there has never been a usable one (so ask once at start)."""
+        """The current ring. Raises RingFileError only if no ring has been loaded yet, so access it once at startup."""
         now = self._clock.monotonic()
         if self._ring is None:
             self._signature = self._file_signature()
@@ -52,7 +54,8 @@ class ReloadingRing:
         return self._ring
 
     def find(self) -> Ring | None:
-        """For who can do without: None while there is no usable ring, which is looked for once per interval."""
+        """Returns the current ring, or None while there is no valid one. A missing ring is retried once per
+        interval."""
         if self._ring is None and self._clock.monotonic() - self._missed_s < self._interval_s:
             return None
         try:
@@ -62,10 +65,11 @@ class ReloadingRing:
             return None
 
     def named_primaries(self, digest: bytes) -> list[int]:
-        """The ids that a server reports as the primaries of a name (proxy/voters.py); none without a ring.
+        """Returns the ids that a server reports as the primaries of a name (proxy/voters.py), or [] without a ring.
 
         During the grace period they include the source of a moving replica, so that a proxy with the previous ring
-        keeps all three of its replicas. After that such a proxy can no longer form a quorum with the source."""
+        keeps all three of its replicas. After that, such a proxy can no longer form a quorum with the source.
+        """
         ring = self.find()
         if ring is None:
             return []
@@ -76,8 +80,10 @@ class ReloadingRing:
         return ids
 
     def established_primary(self, partition: int, device_id: int) -> Node | None:
-        """A device, if it is a primary of the partition for every process that follows this file; so None for a while
-        after the file has changed, and during the grace period of a moving replica."""
+        """Returns a drive's replica if every process that follows this file regards it as a primary of the partition.
+
+        The result is None for a while after the file has changed, and during the grace period of a moving replica.
+        """
         ring = self.find()
         if ring is None or self._clock.monotonic() < self._known_s or partition >= ring.partition_count:
             return None
@@ -86,7 +92,7 @@ class ReloadingRing:
         return next((node for node in ring.primaries(partition) if node.id == device_id), None)
 
     def _refresh(self, old: Ring) -> None:
-        # Taken before reading: a file replaced in between is seen as changed at the next check.
+        # The signature is taken before reading, so a file that is replaced in between is reloaded at the next check.
         signature = self._file_signature()
         if signature == self._signature:
             return
@@ -101,18 +107,19 @@ class ReloadingRing:
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)
 
     def _begin_grace(self) -> None:
-        """The period runs from the arrival of the file, so that it ends at the same time in every worker."""
+        """Starts the grace period. It runs from the arrival of the file, so it ends at the same time in every
+        worker."""
         self._grace_end_s = self._clock.monotonic() + GRACE_INTERVALS * self._interval_s - self._file_age_s()
 
     def _file_age_s(self) -> float:
-        """Since it was put there; 0 where that is not known."""
+        """Returns the time since the file was put in place, or 0 if that is unknown."""
         try:
             return max(0.0, self._clock.now().seconds - os.stat(self.path).st_ctime)
         except OSError:
             return 0.0
 
     def _file_signature(self) -> tuple[int, ...] | None:
-        """Changes with every replacement, also by an older file; None while there is no file."""
+        """Returns a value that changes with every replacement, even by an older file, or None if there is no file."""
         try:
             status = os.stat(self.path)
         except OSError:

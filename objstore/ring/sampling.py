@@ -1,10 +1,12 @@
-"""The first placement of all partitions: exact balance and exact dispersion in one pass. Pure.
+"""The first placement of all partitions, which achieves exact balance and exact dispersion in one pass. Pure.
 
-Systematic sampling. Lay all devices on a line, each as long as the replicas it has yet to get, tiers in one piece. A
-partition takes points at a distance of Q, the number of partitions still to be placed, from a random start. So a tier
-as long as 2.3 Q gets 2 or 3 of them, never more or less, and after the last partition everybody has exactly what was
-planned. The order within every tier is shuffled all the time, so that each device shares partitions with many others:
-a lost one is then rebuilt from all sides.
+The method is systematic sampling. All drives are laid out on a line, with each tier in one piece. A drive's length is
+the number of replicas that it has yet to receive. A partition takes points at intervals of Q from a random start, where
+Q is the number of partitions still to be placed. A tier of length 2.3 Q therefore gets 2 or 3 points, and after the
+last partition every drive has exactly its planned number.
+
+The order within each tier is shuffled continually, so that each drive shares partitions with many others. A lost drive
+is then rebuilt from many sources.
 """
 
 from __future__ import annotations
@@ -14,11 +16,11 @@ from random import Random
 
 from objstore.ring.plan import ROOT, Plan
 
-_FULL_SHUFFLE = 16  # Children; more are stirred by as many random swaps as half of this.
+_FULL_SHUFFLE = 16  # The most children that are fully shuffled. A larger tier gets half this many random swaps.
 
 
 class Sampler:
-    """Gives each partition its devices. targets: replicas to place by tier number (plan.whole_targets)."""
+    """Chooses the drives of each partition. `targets` has the replicas to place by tier number (plan.whole_targets)."""
 
     def __init__(self, plan: Plan, targets: list[int], random: Random) -> None:
         self._plan = plan
@@ -29,7 +31,7 @@ class Sampler:
             random.shuffle(order)
 
     def samples(self, partition_count: int) -> Iterator[list[int]]:
-        """partition_count lists of device ids; together they use up the targets."""
+        """Yields `partition_count` lists of drive ids, which together use up the targets."""
         for unplaced in range(partition_count, 0, -1):
             yield self._sample(unplaced)
 
@@ -48,7 +50,7 @@ class Sampler:
                     point -= left[child]
                 number = child
             leaves.append(number)
-        # Only now: the points of one partition must be measured on one line.
+        # The lengths shrink only now, because all points of one partition must be measured on the same line.
         for number in leaves:
             while number >= 0:
                 left[number] -= 1
@@ -56,7 +58,7 @@ class Sampler:
         return [self._plan.devices[number] for number in leaves]
 
     def _stir(self, number: int, has_several: bool) -> None:
-        """Another order of a tier's children. has_several: two points may fall here, so who follows whom matters."""
+        """Reorders a tier's children. With `has_several`, two points may fall in the tier, so adjacency matters."""
         order, random = self._order[number], self._random.random
         count = len(order)
         if count <= _FULL_SHUFFLE and has_several:

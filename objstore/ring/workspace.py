@@ -1,7 +1,8 @@
-"""A table of partitions while it is being rebalanced: who holds what, who wants more, what may still move. Mutable.
+"""The mutable state of a table during a rebalance: what each drive holds and lacks, and which replicas may move.
 
-Knows the rules of placement, takes no decisions (rebalance does): where a replica may go given the other replicas of
-its partition, and that only one replica of a partition moves, lost ones apart. Pure: no clock, no files.
+This module implements the placement rules, and rebalance.py makes the decisions. The rules determine where a replica
+may go, given the other replicas of its partition, and that only one replica of a partition moves, apart from lost ones.
+It uses no clock and no files.
 """
 
 from __future__ import annotations
@@ -12,20 +13,22 @@ from random import Random
 from objstore.ring.model import Row
 from objstore.ring.plan import ROOT, Plan, whole_targets
 
-Counts = dict[int, int]  # Replicas of one partition by tier number.
-_HOST = 2  # In a device's path: region, zone, host, device.
+Counts = dict[int, int]  # The replicas of one partition, by tier number.
+_HOST = 2  # An index into a drive's path: region, zone, host, drive.
 _NOTHING: frozenset[int] = frozenset()
 
 
 class Workspace:
-    """The rows being changed, with totals by tier number of the plan.
+    """The rows, which are changed in place, and these totals by the plan's tier numbers:
 
-    have, target: partition replicas held and due; least, most: replicas of one partition that a tier may hold, from its
-    target; want: replicas that devices of the tier still lack. Rows are changed in place.
+    have: The partition replicas that the tier holds.
+    target: The partition replicas that the tier should hold.
+    least, most: The replicas of one partition that the tier may hold, derived from its target.
+    want: The replicas that the tier's drives still lack.
     """
 
     def __init__(self, rows: Sequence[Row[int]], plan: Plan, is_locked: Callable[[int], bool], random: Random) -> None:
-        """is_locked(partition): moved too recently to move again."""
+        """is_locked(partition) returns whether a partition has moved too recently to move again."""
         self.rows = rows
         self.plan = plan
         self.random = random
@@ -74,36 +77,37 @@ class Workspace:
         return counts
 
     def counts_without(self, partition: int, device: int) -> Counts:
-        """The counts of a partition as if one replica on this device were not there."""
+        """Returns the counts of a partition without one of its replicas on this drive."""
         counts = self.counts(partition)
         _count(counts, (ROOT, *self.plan.paths[device]), -1)
         return counts
 
     def counts_with(self, counts: Counts, device: int) -> Counts:
-        """counts, changed in place, with a replica more on this device."""
+        """Adds a replica on this drive to `counts` in place, and returns `counts`."""
         _count(counts, (ROOT, *self.plan.paths[device]), 1)
         return counts
 
     def replicas(self, partition: int) -> Iterator[tuple[int, int]]:
-        """(row number, device) of the replicas that may move now."""
+        """Yields the (row number, drive) of each replica that may move now."""
         movable: Sequence[int] | None = self._movable.get(partition)
         if movable is None:
             movable = () if self._is_locked(partition) else range(len(self.rows))
         return self._assigned(partition, movable)
 
     def is_held_back(self, partition: int) -> bool:
-        """Whether only the time since its last move keeps its replicas where they are."""
+        """Returns whether only min_part_hours prevents the partition's replicas from moving."""
         return partition not in self._movable and self._is_locked(partition)
 
     def huddled(self, partition: int) -> Iterator[tuple[int, int]]:
-        """(row number, device) of the replicas that share their host or device with another one of the partition."""
+        """Yields the (row number, drive) of each replica that shares its host or drive with another of the
+        partition."""
         counts = self.counts(partition)
         for number, device in self._assigned(partition, range(len(self.rows))):
             if counts[self.plan.paths[device][_HOST]] > 1:
                 yield number, device
 
     def is_host_free(self, counts: Counts, device: int) -> bool:
-        """Whether a partition that has `counts` has no replica on the host of a device."""
+        """Returns whether a partition with these counts has no replica on a drive's host."""
         return not counts.get(self.plan.paths[device][_HOST])
 
     def _assigned(self, partition: int, numbers: Sequence[int]) -> Iterator[tuple[int, int]]:
@@ -113,7 +117,7 @@ class Workspace:
                 yield number, row[partition]
 
     def held(self) -> dict[int, list[tuple[int, int]]]:
-        """(partition, row number) of all replicas by device, at this moment."""
+        """Returns the current (partition, row number) of all replicas, by drive."""
         held: dict[int, list[tuple[int, int]]] = {device: [] for device in self.plan.paths}
         for number, row in enumerate(self.rows):
             for partition, device in enumerate(row):
@@ -126,15 +130,15 @@ class Workspace:
         return not self._is_locked(partition) if movable is None else row_number in movable
 
     def release(self, partition: int, row_number: int) -> None:
-        """This replica has no device any more: it is free to go anywhere, and those that have one stay."""
+        """Records that a replica has lost its drive. It may go anywhere, and the partition's assigned replicas stay."""
         self._movable[partition] = (*self._movable.get(partition, ()), row_number)
 
     def put(self, partition: int, row_number: int, device: int) -> None:
-        """Assign a replica, from the device it is on, if any."""
+        """Assigns a replica to a drive, and removes it from its previous drive if it had one."""
         row = self.rows[row_number]
         if row[partition] != self.unassigned:
             self._account(row[partition], -1)
-            # From the first move on, the other replicas of the partition stay.
+            # After the first move, the partition's other replicas stay in place.
             self._movable.setdefault(partition, (row_number,))
         row[partition] = device
         self._account(device, 1)
@@ -157,7 +161,7 @@ class Workspace:
         return self.have[leaf] - self.target[leaf]
 
     def faults(self, counts: Counts) -> tuple[int, ...]:
-        """How far a partition is from the dispersion its tiers allow, by level: regions first. All 0 when it is not."""
+        """Counts a partition's violations of its tiers' limits for each level, regions first. All are 0 at best."""
         faults = [0, 0, 0, 0]
         least, most, levels = self.least, self.most, self.plan.levels
         for number, count in counts.items():
@@ -169,19 +173,21 @@ class Workspace:
         return tuple(faults)
 
     def place_for(self, counts: Counts, wanting: bool) -> int | None:
-        """A device for one more replica of a partition that has `counts` now, or None.
+        """Chooses a drive for one more replica of a partition with these counts, or returns None.
 
-        Tiers that must have one come first, none gets more than its most. wanting: only devices that lack replicas; for
-        them the choice is random by what they lack, else the most lacking one is taken.
+        Tiers that are below their minimum come first, and no tier exceeds its maximum.
+
+        wanting: Choose only among underfull drives, at random and weighted by their deficit. Otherwise the largest
+        deficit wins.
         """
         leaf = self._descend(ROOT, counts, self._lacking(counts), wanting)
         return None if leaf is None else self.plan.devices[leaf]
 
     def places_for(self, counts: Counts, among: Sequence[int]) -> Iterator[int]:
-        """All devices that may take one more replica of a partition that has `counts` now.
+        """Yields all drives that may take one more replica of a partition with these counts.
 
-        among: how many devices of each tier are of interest, by tier number; tiers with 0 are passed over. The caller
-        may lower the numbers while it iterates.
+        among: The number of candidate drives in each tier. Tiers with 0 are skipped. The caller may lower the numbers
+        while it iterates.
         """
         lacking = self._lacking(counts)
         pending = [ROOT]
@@ -194,7 +200,7 @@ class Workspace:
             pending += self._options(number, counts, lacking)
 
     def _lacking(self, counts: Counts) -> frozenset[int]:
-        """The tiers with fewer replicas than their least, and all around them."""
+        """Returns the tiers that are below their minimum, together with their ancestors."""
         lacking = _NOTHING
         for must in self._all_musts:
             if counts.get(must, 0) < self.least[must]:
@@ -207,7 +213,10 @@ class Workspace:
             yield number
 
     def _options(self, number: int, counts: Counts, lacking: frozenset[int]) -> list[int]:
-        """The children that may get one more: those below their least, else those with such a tier inside, else all."""
+        """Returns the children that may take another replica.
+
+        Children below their minimum are preferred, and then those that contain such a tier.
+        """
         most = self.most
         if number in lacking:
             musts = [child for child in self._musts[number] if counts.get(child, 0) < self.least[child]]

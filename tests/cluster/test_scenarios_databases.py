@@ -112,7 +112,7 @@ def test_the_database_of_another_container_lies_in_its_place(scene, cluster):
     cluster.start_node(node)
     scene.round()
     # What to do with it is for a human: it is set aside here, as somebody does who reads the log.
-    if "does not belong" in scene.site.logs():
+    if "path does not match its name" in scene.site.logs():
         remove(file)
     scene.heal()
 

@@ -186,7 +186,7 @@ class SyncWorld:
         total = Counter()
         for _ in range(count):
             for daemon in self.daemons if nodes is None else [self.daemons[node] for node in nodes]:
-                daemon._away_until.clear()
+                daemon._suppressed_until.clear()
                 for job in daemon.jobs(EVERYTHING):
                     total.update(daemon.run(job))
         return dict(total)

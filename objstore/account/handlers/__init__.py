@@ -1,1 +1,1 @@
-"""One file per verb family of the account server."""
+"""The request handlers of the account server, with one module for each group of methods."""

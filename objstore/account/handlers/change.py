@@ -27,7 +27,7 @@ def post(service: AccountService, request: Request) -> Response:
 
 
 def delete(service: AccountService, request: Request) -> Response:
-    """Marks the account deleted even when it has containers: the reaper takes them out. Works on a full disk."""
+    """Marks the account deleted, even if it has containers, which the reaper removes. Works on a full drive."""
     path = request.backend_path(3, 3)
     timestamp = request.timestamp()
     try:
@@ -37,5 +37,5 @@ def delete(service: AccountService, request: Request) -> Response:
     if before.is_deleted:
         return missing(before)
     if before.put_timestamp >= timestamp.internal:
-        return plain(HTTPStatus.CONFLICT, "Put at a later time than this", later_headers(timestamp, before))
+        return plain(HTTPStatus.CONFLICT, "The account has a newer PUT timestamp", later_headers(timestamp, before))
     return Response(HTTPStatus.NO_CONTENT, {"content-type": "text/html; charset=utf-8", **account_info.DELETED})

@@ -1,4 +1,4 @@
-"""PUT of an account, and PUT of a container's row into its account (what container servers report)."""
+"""PUT of an account, and PUT of a container's row, by which container servers report to the account."""
 
 from __future__ import annotations
 
@@ -35,26 +35,28 @@ def put_account(service: AccountService, request: Request, path: BackendPath) ->
         return plain(HTTPStatus.FORBIDDEN, "Recently deleted", account_info.DELETED)
     if before.is_deleted:
         if before.delete_timestamp >= timestamp.internal:
-            return plain(HTTPStatus.CONFLICT, "Deleted at a later time than this", later_headers(timestamp, before))
+            return plain(
+                HTTPStatus.CONFLICT, "The account has a newer DELETE timestamp", later_headers(timestamp, before)
+            )
         return plain(HTTPStatus.CREATED)
     return plain(HTTPStatus.ACCEPTED, headers=later_headers(timestamp, before, items))
 
 
 def put_row(service: AccountService, request: Request, path: BackendPath) -> Response:
-    """Durable when answered. 201, or 204 when the container says it is deleted."""
+    """Stores a container's row durably. Responds with 201, or with 204 if the container reports its deletion."""
     assert path.container is not None
     put, delete, object_count, bytes_used, policy_index = account_update.decode(request.header)
     is_deleted = int(is_gone(put, delete, object_count))
-    if not is_deleted:  # Who deletes a container makes room, and waits for this row.
+    if not is_deleted:  # Deleting a container frees space and waits for this row, so it must work on a full drive.
         service.node.check_room(path)
     broker = service.broker(path)
-    if not _takes_rows(service, request, path, broker):
+    if not _accepts_rows(service, request, path, broker):
         return plain(HTTPStatus.NOT_FOUND, "No such account")
     broker.report(ContainerRow(path.container, put, delete, object_count, bytes_used, is_deleted, policy_index))
     return plain(HTTPStatus.NO_CONTENT if delete > put else HTTPStatus.CREATED)
 
 
-def _takes_rows(service: AccountService, request: Request, path: BackendPath, broker: AccountBroker) -> bool:
+def _accepts_rows(service: AccountService, request: Request, path: BackendPath, broker: AccountBroker) -> bool:
     assert path.account is not None
     if not broker.exists:
         if not service.node.is_auto_created(path.account):

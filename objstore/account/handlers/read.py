@@ -1,4 +1,4 @@
-"""HEAD and GET of an account: wire/account_info.py, and a listing."""
+"""HEAD and GET of an account: the headers of wire/account_info.py, and the listing."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def get(service: AccountService, request: Request) -> Response:
 
 
 def missing(info: AccountInfo | None, more: Mapping[str, str] = {}) -> Response:
-    """404: nothing here (None), or something that was deleted."""
+    """Returns the 404 for a deleted account, or for one without a database if `info` is None."""
     headers = account_info.DELETED if info is not None and info.is_marked_deleted else {}
     return plain(HTTPStatus.NOT_FOUND, headers={**headers, **more})
 
@@ -77,7 +77,7 @@ def headers_of(service: AccountService, state: AccountState) -> dict[str, str]:
 
 
 def items_of(service: AccountService, page: Iterable[Row | str]) -> list[Mapping[str, Any]]:
-    """The JSON items of a page, in Swift's order of keys."""
+    """Returns the JSON items of a page, with their keys in Swift's order."""
     names = {policy.index: policy.name for policy in service.node.policies}
     items: list[Mapping[str, Any]] = []
     for row in page:

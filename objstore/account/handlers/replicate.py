@@ -1,4 +1,4 @@
-"""REPLICATE: what the replicators of other nodes ask of this one's account databases. See doc/formats/databases.md."""
+"""REPLICATE: the requests of other nodes' replicators to account databases. See doc/formats/databases.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""account-auditor: the common pass (daemon/db_audit.py) over account databases."""
+"""The account-auditor, which runs the shared audit pass (daemon/db_audit.py) over account databases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The accounts whose databases belong on this node's devices: what the reapers make their jobs of."""
+"""Finds the accounts for which this node's drives are primaries. Both reapers derive their jobs from them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from objstore.runtime.devices import Devices
 
 J = TypeVar("J", bound=Job)
 JobsIn = Callable[[Location, str, int, int], Iterator[J]]
-"""(database, device, which of the primaries this node is, how many there are) -> jobs. May raise Unreadable."""
+"""Yields the jobs of one account, and may raise UnreadableDatabase.
+
+The arguments are the database, the drive's name, its index among the primaries, and the number of primaries.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +31,7 @@ class CannotRead(Job):
 def jobs_of_accounts(
     devices: Devices, ring: Ring, addresses: frozenset[str], port: int, scope: Scope, jobs_in: JobsIn[J]
 ) -> Iterator[J | CannotRead]:
-    """addresses, port: by which the ring names this node's devices."""
+    """Yields the jobs of all local accounts. `addresses` and `port` identify this node's drives in the ring."""
     for name, device in sorted(local_devices(ring, addresses, port).items()):
         if scope.has_device(name):
             try:

@@ -1,8 +1,9 @@
-"""account-reaper: empties accounts that a client deleted, objects first, then containers; replicators do the rest.
+"""The account-reaper, which empties deleted accounts: first their objects, then their containers.
 
-A job is a share of one container's objects, and the container itself once it is empty. Everything is an ordinary
-deletion with the time of now, so that doing it again does no harm and a node that is away hears of it by replication.
-What cannot be done (a node away, a container that fills again) waits for the next pass. See doc/formats/servers.md.
+A job deletes a share of one container's objects, and the container itself once it is empty. Each step is an ordinary
+DELETE with the current time, so repeating it is harmless, and an unavailable node receives it by replication. Work that
+fails, because a node is down or a container has new objects, waits for the next pass. The replicators remove the
+databases. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -37,19 +38,19 @@ from objstore.wire.update_targets import ACCOUNT, CONTAINER, encode, targets_of
 
 OBJECTS_PER_JOB = 10_000
 JOBS_PER_CONTAINER = 10_000
-"""Of one pass; a larger container takes another."""
+"""The limit for one pass. A larger container needs further passes."""
 PAGES_PER_JOB = 100
 OBJECTS_AT_ONCE = 8
 
 Rings = Callable[[str], Ring]
-"""A ring by its name (core.policy.Policy.ring_name for objects)."""
+"""Returns a ring by its name. The names of object rings come from core.policy.Policy.ring_name."""
 
 _log = logging.getLogger("objstore.account-reaper")
 
 
 @dataclass(frozen=True, slots=True)
 class Reap(Job):
-    """overdue_s: since the account might be reaped."""
+    """A job that deletes objects of one container. `overdue_s` is the time since the account became due for reaping."""
 
     account: str
     container: str
@@ -58,8 +59,12 @@ class Reap(Job):
 
 @dataclass(slots=True)
 class _Progress:
-    """Of one container in this pass, shared by its jobs. marker: listed up to here. at_work: jobs that delete what they
-    listed. is_clean: nothing has failed so far."""
+    """The progress of one container in this pass, shared by its jobs.
+
+    marker: The last name that has been listed.
+    is_clean: No request has failed so far.
+    at_work: The number of jobs that are deleting a page of objects.
+    """
 
     marker: str = ""
     is_listed: bool = False
@@ -70,8 +75,11 @@ class _Progress:
 
 @dataclass(slots=True)
 class AccountReaper:
-    """A Pass. addresses, port: by which the account ring names this node's devices. warn_after_s: an account that is
-    still there so long after it fell due is worth a warning."""
+    """The Pass of the account-reaper.
+
+    addresses, port: They identify this node's drives in the account ring.
+    warn_after_s: A warning is logged for an account that is still not empty this long after it became due.
+    """
 
     devices: Devices
     rings: Rings
@@ -86,7 +94,7 @@ class AccountReaper:
     name: str = "account-reaper"
     _progress: dict[tuple[str, str], _Progress] = field(default_factory=dict, init=False)
 
-    # Finding
+    # Finding jobs
 
     def jobs(self, scope: Scope) -> Iterator[Reap | CannotRead]:
         self._progress = {}
@@ -106,11 +114,11 @@ class AccountReaper:
                 for number in range(min(1 + max(count, 0) // OBJECTS_PER_JOB, JOBS_PER_CONTAINER)):
                     yield Reap(f"{base}#{number}", device, found.account, container, overdue_s)
 
-    # Doing
+    # Running jobs
 
     def run(self, job: Reap | CannotRead) -> Counts:
         if isinstance(job, CannotRead):
-            _log.error("job=%s problem=%s: account not read", job.key, job.reason)
+            _log.error("job=%s problem=%s: the account could not be read", job.key, job.reason)
             return {FAILURES: 1}
         counts: Counter[str] = Counter()
         progress = self._progress.setdefault((job.account, job.container), _Progress())
@@ -124,11 +132,11 @@ class AccountReaper:
         return dict(counts)
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
-        """Swift's reaper tells recon nothing; `objstore status` has the counts."""
+        """Returns no recon values, like Swift's reaper. `objstore status` shows the counts."""
         return {}
 
     def _next_page(self, job: Reap, progress: _Progress, counts: Counter[str]) -> Page | None:
-        """What to delete next; None when all is listed. Whoever finds that nothing is left deletes the container."""
+        """Returns the next page to delete, or None at the end of the listing. The last job deletes the container."""
         with progress.turn:
             if progress.is_listed:
                 return None
@@ -140,7 +148,7 @@ class AccountReaper:
             progress.is_listed = True
             if page is not None and page.is_sharded:
                 _log.error(
-                    "account=%r container=%r: it is sharded, which is not reaped yet", job.account, job.container
+                    "account=%r container=%r: sharded containers cannot be reaped yet", job.account, job.container
                 )
                 progress.is_clean = False
             if page is None:
@@ -157,7 +165,7 @@ class AccountReaper:
             self._finish(job, progress, counts)
 
     def _finish(self, job: Reap, progress: _Progress, counts: Counter[str]) -> None:
-        """Nothing is listed any more: the container goes, and with it what lies in other policies."""
+        """Deletes the container after its listing is exhausted, together with any objects in other policies."""
         if not progress.is_clean:
             self._note_remaining(job, counts)
             return
@@ -168,7 +176,12 @@ class AccountReaper:
             counts["containers_deleted"] += 1
             counts["success"] += 1
         else:
-            _log.info("account=%r container=%r statuses=%s: not gone yet", job.account, job.container, statuses)
+            _log.info(
+                "account=%r container=%r statuses=%s: the container is not deleted yet",
+                job.account,
+                job.container,
+                statuses,
+            )
             self._note_remaining(job, counts)
 
     def _note_remaining(self, job: Reap, counts: Counter[str]) -> None:
@@ -181,7 +194,7 @@ class AccountReaper:
             )  # fmt: skip
 
     def _reap_other_policies(self, job: Reap, counts: Counter[str]) -> bool:
-        """Objects that lie elsewhere than their container says; whether there were any."""
+        """Deletes objects that are stored with another policy than the container's. Returns whether there were any."""
         found = 0
         for policy in self.policies:
             marker = ""
@@ -195,22 +208,27 @@ class AccountReaper:
         return found > 0
 
     def _page(self, job: Reap, marker: str, policy_index: int | None) -> Page | None:
-        """From whichever replica answers; an empty one when those that answer have no such container; None for none."""
-        nodes, partition = self._places("container", job.account, job.container)
-        nothing = None
+        """Returns a page from the first replica that has the container.
+
+        The page is empty if no replica has it and at least one responded with 404. Otherwise the result is None.
+        """
+        nodes, partition = self._primaries_of("container", job.account, job.container)
+        empty_page = None
         for node in nodes:
-            answer = self.peers.page(node, partition, job.account, job.container, marker, policy_index)
-            if isinstance(answer, Page):
-                return answer
-            if answer == HTTPStatus.NOT_FOUND:
-                nothing = Page((), 0, False)
-        return nothing
+            response = self.peers.page(node, partition, job.account, job.container, marker, policy_index)
+            if isinstance(response, Page):
+                return response
+            if response == HTTPStatus.NOT_FOUND:
+                empty_page = Page((), 0, False)
+        return empty_page
 
     def _delete_objects(self, job: Reap, names: Sequence[str], policy_index: int, counts: Counter[str]) -> int:
-        """Delete objects, some at once; how many of them are not gone from most of their nodes."""
+        """Deletes objects concurrently. Returns how many of them were not deleted on a majority of their replicas."""
         policy = self.policies.by_index(policy_index)
         if policy is None:
-            _log.error("account=%r container=%r policy=%d: unknown", job.account, job.container, policy_index)
+            _log.error(
+                "account=%r container=%r policy=%d: unknown storage policy", job.account, job.container, policy_index
+            )
             return len(names)
         waiting = iter(names)
         failed = 0
@@ -232,8 +250,8 @@ class AccountReaper:
         return failed
 
     def _delete_object(self, job: Reap, name: str, ring_name: str, policy_index: int) -> bool:
-        nodes, partition = self._places(ring_name, job.account, job.container, name)
-        containers = targets_of(*self._places("container", job.account, job.container))
+        nodes, partition = self._primaries_of(ring_name, job.account, job.container, name)
+        containers = targets_of(*self._primaries_of("container", job.account, job.container))
         timestamp = self.clock.now().internal
         statuses = [
             self.peers.delete(
@@ -252,8 +270,8 @@ class AccountReaper:
         return gone * 2 > len(nodes)
 
     def _delete_container(self, job: Reap) -> list[int]:
-        nodes, partition = self._places("container", job.account, job.container)
-        accounts = targets_of(*self._places("account", job.account))
+        nodes, partition = self._primaries_of("container", job.account, job.container)
+        accounts = targets_of(*self._primaries_of("account", job.account))
         timestamp = self.clock.now().internal
         return [
             self.peers.delete(
@@ -269,7 +287,7 @@ class AccountReaper:
             for place, node in enumerate(nodes)
         ]
 
-    def _places(self, ring_name: str, *names: str) -> tuple[tuple[Node, ...], int]:
+    def _primaries_of(self, ring_name: str, *names: str) -> tuple[tuple[Node, ...], int]:
         ring = self.rings(ring_name)
         partition = ring.partition(self.secrets.digest(*names))
         return ring.primaries(partition), partition
@@ -281,7 +299,7 @@ def factory(surroundings: Surroundings[AccountReaperSettings]) -> AccountReaper:
     names = ["account", "container", *(policy.ring_name for policy in cluster.policies)]
     reloading = {name: ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names}
     for ring in reloading.values():
-        assert ring.current is not None  # Read now: a daemon without its rings must not start.
+        assert ring.current is not None  # Loaded now, because the daemon must not start without its rings.
     ip, port = surroundings.address
     return AccountReaper(
         surroundings.devices,

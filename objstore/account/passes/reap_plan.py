@@ -1,7 +1,7 @@
-"""Whose turn it is to reap a container of a deleted account. Pure.
+"""Pure rules that decide which node reaps each container of a deleted account.
 
-The primaries of the account share its containers out by a hash of the name, so that they do not do each other's work.
-A node that is away would leave its share undone: some time after the account fell due everybody takes everything.
+The account's primaries divide its containers by a hash of the name, so that they do not duplicate work. An unavailable
+node would leave its share undone, so every node reaps all containers once the account has been due for a while.
 """
 
 from __future__ import annotations
@@ -11,12 +11,16 @@ from collections.abc import Sequence
 from typing import TypeVar
 
 SHARED_FOR_S = 3600.0
-"""How long after an account is due each node keeps to its share."""
+"""How long after an account becomes due each node reaps only its own share."""
 T = TypeVar("T")
 
 
 def is_ours(container: str, index: int, primary_count: int, overdue_s: float) -> bool:
-    """index: of this node among the account's primaries. overdue_s: since the account might be reaped."""
+    """Returns whether this node reaps a container.
+
+    index: This node's index among the account's primaries.
+    overdue_s: The time since the account became due for reaping.
+    """
     if overdue_s >= SHARED_FOR_S:
         return True
     digest = hashlib.md5(container.encode("utf-8", "surrogateescape"), usedforsecurity=False).digest()
@@ -24,5 +28,8 @@ def is_ours(container: str, index: int, primary_count: int, overdue_s: float) ->
 
 
 def shared_out(targets: Sequence[T], place: int, place_count: int) -> list[T]:
-    """Which of some servers the one at a place tells, so that together they tell all, and each tells one at least."""
+    """Returns the update targets for the replica at index `place` of `place_count`.
+
+    Together the replicas update all targets, and each replica updates at least one.
+    """
     return list(targets[place::place_count]) or [targets[place % len(targets)]]

@@ -1,4 +1,4 @@
-"""account-replicator: what accounts need beside the common engine (replication/db_replicator.py): next to nothing."""
+"""The account-replicator. Accounts add almost nothing to the shared replicator (replication/db_replicator.py)."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from objstore.replication.db_settings import AccountReplicatorSettings
 
 
 class Accounts:
-    """What account replication does differently (db_replicator.Kindred)."""
+    """The replicator's hooks for account databases."""
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
         return ()
 
     def may_go(self, connection: sqlite3.Connection) -> bool:
-        """An account is last in the chain: nobody has to be told."""
+        """Returns True, because an account reports to no other database before it is removed."""
         return True
 
     def settle(self, database: Database) -> None:

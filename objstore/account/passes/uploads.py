@@ -1,12 +1,16 @@
-"""account-upload-reaper: what S3's multipart uploads have left, and nobody removed when it was time.
+"""The account-upload-reaper, which removes leftovers of S3 multipart uploads.
 
-Most parts go with their object, at once (middleware/uploads). This pass finds the rest: uploads that were begun and
-abandoned, parts of objects that expired or were replaced while a server was away, parts that came when their upload had
-been given up, and what lies behind buckets that are gone. A job is what lies behind one bucket, found by the names in
-an account's database.
+Most parts are deleted together with their object (middleware/uploads). This pass finds the rest:
 
-Nothing is decided here but what is old enough: a DELETE of an upload is a question, which the filter for large objects
-answers with 409 as long as any object or version needs the parts. See doc/formats/objects.md.
+- uploads that were started and abandoned,
+- parts of objects that expired or were replaced while a server was down,
+- parts that arrived after their upload was aborted, and
+- the hidden containers of deleted buckets.
+
+A job covers the hidden container of one bucket, found by its name in an account's database.
+
+The pass only decides what is old enough. The large object filter rejects the DELETE of an upload with 409 for as long
+as any object or version needs its parts. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -46,12 +50,12 @@ from objstore.runtime.devices import Devices
 from objstore.runtime.netinfo import local_addresses
 
 TURN_S = 6 * 3600
-"""So long a bucket is the business of one of its account's primaries; then the next one's, who may be there."""
+"""How long one of an account's primaries is responsible for a bucket. The duty rotates in case that primary is down."""
 SETTLED_S = 86400.0
-"""What is younger may be at work."""
+"""Younger uploads may still be in progress."""
 JOB_S = 60.0
 _FILTERS = ("slo", "versioned_writes", "symlink")
-"""Without them nobody knows which objects need parts."""
+"""These filters determine which objects need parts."""
 _DAY_S = 86400.0
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 _log = logging.getLogger("objstore.account-upload-reaper")
@@ -59,7 +63,7 @@ _log = logging.getLogger("objstore.account-upload-reaper")
 
 @dataclass(frozen=True, slots=True)
 class ReapUploads(Job):
-    """What lies behind a bucket."""
+    """A job that cleans the hidden container of one bucket."""
 
     account: str
     bucket: str
@@ -67,8 +71,11 @@ class ReapUploads(Job):
 
 @dataclass(slots=True)
 class AccountUploadReaper:
-    """A Pass. addresses, port: by which the account ring names this node's devices. abandoned_s: how long an upload may
-    take; 0: for ever."""
+    """The Pass of the account-upload-reaper.
+
+    addresses, port: They identify this node's drives in the account ring.
+    abandoned_s: The age at which an incomplete upload is removed; 0 means never.
+    """
 
     devices: Devices
     ring: Callable[[], Ring]
@@ -80,7 +87,7 @@ class AccountUploadReaper:
     name: str = "account-upload-reaper"
     _markers: dict[str, str] = field(default_factory=dict, init=False)
 
-    # Finding
+    # Finding jobs
 
     def jobs(self, scope: Scope) -> Iterator[ReapUploads | CannotRead]:
         ring = self.ring()
@@ -91,54 +98,58 @@ class AccountUploadReaper:
         account = None
         for container, _ in containers_of(location):
             if container > beyond:
-                return  # Names of the system come first.
+                return  # Reserved names sort first.
             bucket = bucket_of(container)
             if bucket is None or not is_turn(container, index, primary_count, self.clock.now().seconds):
                 continue
             account = account or live_account(location)
             if account is None:
-                return  # The account-reaper's.
+                return  # The account-reaper empties a deleted account.
             yield ReapUploads(f"{device}/{account}/{bucket}", device, account, bucket)
 
-    # Doing
+    # Running jobs
 
     def run(self, job: ReapUploads | CannotRead) -> Counts:
         if isinstance(job, CannotRead):
-            _log.error("job=%s problem=%s: account not read", job.key, job.reason)
+            _log.error("job=%s problem=%s: the account could not be read", job.key, job.reason)
             return {FAILURES: 1}
         counts: Counter[str] = Counter()
         try:
             self._reap(job, counts)
         except ListingFailed as error:
-            _log.warning("account=%r bucket=%r: %s; later again", job.account, job.bucket, error)
+            _log.warning("account=%r bucket=%r: %s; the next pass will retry", job.account, job.bucket, error)
             counts[FAILURES] += 1
         return counts
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
-        """`objstore status` has the counts."""
+        """Returns no recon values. `objstore status` shows the counts."""
         return {}
 
     def _reap(self, job: ReapUploads, counts: Counter[str]) -> None:
-        """Raises ListingFailed."""
+        """Cleans the hidden container of one bucket. Raises ListingFailed."""
         path = f"/v1/{job.account}/{job.bucket}"
         bucket = self.client.request("HEAD", path, headers={"x-newest": "true"})
         bucket.discard()
         is_gone = bucket.status in _GONE
         if not (bucket.is_success or is_gone):
             raise ListingFailed(path, bucket.status)
-        place = f"/v1/{job.account}/{hidden_container(job.bucket)}"
-        known = self._reap_uploads(job, place, is_gone, counts)
-        self._reap_parts(place, known, counts)
+        container_path = f"/v1/{job.account}/{hidden_container(job.bucket)}"
+        known = self._reap_uploads(job, container_path, is_gone, counts)
+        self._reap_parts(container_path, known, counts)
         if is_gone:
-            self.client.request("DELETE", place).discard()  # 409 as long as anything is in it.
+            self.client.request(
+                "DELETE", container_path
+            ).discard()  # The response is 409 while the container is not empty.
 
-    def _reap_uploads(self, job: ReapUploads, place: str, is_gone: bool, counts: Counter[str]) -> set[str]:
-        """The ids of all uploads. Of as many as there is time for it is asked whether they can go; the next pass goes
-        on behind them. Raises ListingFailed."""
+    def _reap_uploads(self, job: ReapUploads, container_path: str, is_gone: bool, counts: Counter[str]) -> set[str]:
+        """Tries to delete the uploads that are due, and returns the ids of all uploads.
+
+        If the job runs out of time, the next pass continues after the last upload that was tried. Raises ListingFailed.
+        """
         until_s = self.clock.monotonic() + JOB_S
         marker = self._markers.pop(job.key, "")
         known = set()
-        for name in self._names(place, prefix="\0"):
+        for name in self._names(container_path, prefix="\0"):
             parsed = parse_upload(name)
             if parsed is None:
                 continue
@@ -146,46 +157,50 @@ class AccountUploadReaper:
             known.add(upload)
             if job.key in self._markers or name <= marker or not (is_gone or self._is_due(state, upload)):
                 continue
-            self._delete(f"{place}/{name}", counts)
+            self._delete(f"{container_path}/{name}", counts)
             if self.clock.monotonic() > until_s:
                 self._markers[job.key] = name
         return known
 
     def _is_due(self, state: State, upload: str) -> bool:
-        """Whether an upload is so old that it may have been left behind."""
+        """Returns whether an upload is old enough to be a leftover."""
         age_s = self.clock.now().seconds - began(upload).seconds
         return age_s > SETTLED_S if state is State.DONE else 0 < self.abandoned_s < age_s
 
-    def _reap_parts(self, place: str, known: set[str], counts: Counter[str]) -> None:
-        """Parts that came when their upload had been given up, or whose upload is not in the listing: whoever is asked
-        knows more than that. Raises ListingFailed."""
-        for name in self._names(place, prefix=PARTS_PREFIX, delimiter="\0"):
+    def _reap_parts(self, container_path: str, known: set[str], counts: Counter[str]) -> None:
+        """Tries to delete parts that arrived after their upload was aborted, or whose upload is not in the listing.
+
+        The listing may be stale, so the filter that handles the DELETE makes the final decision. Raises ListingFailed.
+        """
+        for name in self._names(container_path, prefix=PARTS_PREFIX, delimiter="\0"):
             upload = name[len(PARTS_PREFIX) : -1]
             if is_id(upload) and upload not in known and self.clock.now().seconds - began(upload).seconds > SETTLED_S:
-                part = next(self._names(place, prefix=parts_prefix(upload)), None)
-                head = self.client.request("HEAD", f"{place}/{part}")
+                part = next(self._names(container_path, prefix=parts_prefix(upload)), None)
+                head = self.client.request("HEAD", f"{container_path}/{part}")
                 head.discard()
                 key = unquote(head.headers.get(KEY, ""))
                 if key:
-                    self._delete(f"{place}/{upload_name(State.DONE, key, upload)}", counts)
+                    self._delete(f"{container_path}/{upload_name(State.DONE, key, upload)}", counts)
 
     def _delete(self, path: str, counts: Counter[str]) -> None:
-        answer = self.client.request("DELETE", path)
-        answer.discard()
-        if answer.is_success:
+        response = self.client.request("DELETE", path)
+        response.discard()
+        if response.is_success:
             counts["removed"] += 1
-        elif answer.status == HTTPStatus.CONFLICT:
+        elif response.status == HTTPStatus.CONFLICT:
             counts["needed"] += 1
-        elif answer.status != HTTPStatus.NOT_FOUND:
-            _log.warning("path=%r status=%d: not removed; later again", path, answer.status)
+        elif response.status != HTTPStatus.NOT_FOUND:
+            _log.warning(
+                "path=%r status=%d: the upload was not removed; the next pass will retry", path, response.status
+            )
             counts[FAILURES] += 1
 
-    def _names(self, place: str, **selection: str) -> Iterator[str]:
-        """Of objects and subdirectories behind a bucket, in order. Raises ListingFailed."""
+    def _names(self, container_path: str, **selection: str) -> Iterator[str]:
+        """Yields the names of objects and subdirectories in a hidden container, in order. Raises ListingFailed."""
         marker = ""
         while True:
             query = urlencode({"format": "json", "marker": marker, **selection}, errors="surrogateescape")
-            rows = rows_of(self.client.request("GET", place, query=query), place)
+            rows = rows_of(self.client.request("GET", container_path, query=query), container_path)
             names = [str(row.get("name") or row.get("subdir")) for row in rows]
             yield from names
             if not names:
@@ -194,14 +209,14 @@ class AccountUploadReaper:
 
 
 def is_turn(container: str, index: int, primary_count: int, now_s: float) -> bool:
-    """Whether a container is now the business of this one of its account's primaries."""
+    """Returns whether the account's primary with this index is currently responsible for a container."""
     digest = hashlib.md5(container.encode("utf-8", "surrogateescape"), usedforsecurity=False).digest()
     return (int.from_bytes(digest, "big") + int(now_s // TURN_S)) % primary_count == index
 
 
 @reads(AccountUploadReaperSettings)
 def factory(surroundings: Surroundings[AccountUploadReaperSettings]) -> AccountUploadReaper:
-    """Raises ConfigError."""
+    """Creates the pass. Raises ConfigError."""
     settings, cluster = surroundings.settings, surroundings.cluster
     ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")
     ip, port = surroundings.address

@@ -1,4 +1,4 @@
-"""[account-upload-reaper]: removing what S3's multipart uploads leave behind."""
+"""The settings of [account-upload-reaper], which removes the leftovers of S3 multipart uploads."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from objstore.daemon.settings import DaemonSettings
 
 @dataclass(frozen=True)
 class AccountUploadReaperSettings(DaemonSettings):
-    """Removes S3's multipart uploads that were abandoned, and parts that no object needs any more."""
+    """Removes abandoned S3 multipart uploads, and parts that no object needs any more."""
 
     interval: float = setting("3600", decimal(0), "Seconds from the start of one pass to the start of the next.")
     abandoned_after_days: float = setting(
-        "30", decimal(0), "Days after which an upload that was not completed is given up, with its parts; 0: never."
+        "30", decimal(0), "Days after which an incomplete upload is aborted and its parts are removed; 0: never."
     )
     internal_client_conf_path: str = setting(
-        "", text, "An internal-client.conf with the pipeline to use; empty: the proxy alone, with what it takes."
+        "", text, "An internal-client.conf with the pipeline to use; empty: the proxy and the filters it needs."
     )

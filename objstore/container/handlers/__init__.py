@@ -1,1 +1,1 @@
-"""One file per verb family of the container server."""
+"""The request handlers of the container server, with one module for each group of methods."""

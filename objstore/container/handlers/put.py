@@ -36,16 +36,16 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
     if result.is_mismatch:
         return plain(HTTPStatus.CONFLICT, "The container has another storage policy", headers)
     if result.is_stale and not is_final(request.header):
-        return plain(HTTPStatus.CONFLICT, "Deleted at a later time than this", headers)
+        return plain(HTTPStatus.CONFLICT, "The container has a newer DELETE timestamp", headers)
     broker.settle_sync_link()
-    done = plain(HTTPStatus.CREATED if result.is_created else HTTPStatus.ACCEPTED, headers=headers)
-    return _reported(request, done, service.report_to_account(request, path, nodes, broker, result.info))
+    response = plain(HTTPStatus.CREATED if result.is_created else HTTPStatus.ACCEPTED, headers=headers)
+    return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
 
 
 def post(service: ContainerService, request: Request) -> Response:
     path = request.backend_path(4, 4)
     timestamp = request.timestamp()
-    if request.header(CLOSED[0]) is None:  # Who deletes a container makes room.
+    if request.header(CLOSED[0]) is None:  # Closing a container is part of deleting it, which frees space.
         service.node.check_room(path)
     put_timestamp = None if keeps_timestamp(request.header) else timestamp
     broker = service.broker(path)
@@ -61,7 +61,7 @@ def post(service: ContainerService, request: Request) -> Response:
 
 
 def delete_container(service: ContainerService, request: Request, path: BackendPath) -> Response:
-    """Works on a full disk: it needs no room but SQLite's own."""
+    """Deletes a container. This works on a full drive, because it needs only the space that SQLite itself uses."""
     timestamp = request.timestamp()
     nodes = account_nodes(request)
     broker = service.broker(path)
@@ -72,19 +72,21 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     if not result.is_empty:
         return plain(HTTPStatus.CONFLICT, "The container is not empty")
     if not (result.is_deleted or is_final(request.header)):
-        return plain(HTTPStatus.CONFLICT, "Put at a later time than this", later_headers(timestamp, result.info))
+        return plain(
+            HTTPStatus.CONFLICT, "The container has a newer PUT timestamp", later_headers(timestamp, result.info)
+        )
     broker.settle_sync_link()
-    done = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
-    return _reported(request, done, service.report_to_account(request, path, nodes, broker, result.info))
+    response = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
+    return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
 
 
-def _reported(request: Request, done: Response, statuses: Sequence[int | None]) -> Response:
-    """The answer to what is done. statuses: of the account's servers."""
+def _reported(request: Request, response: Response, statuses: Sequence[int | None]) -> Response:
+    """Returns the final response to a completed change, given the statuses from the account servers."""
     if is_final(request.header):
-        done.headers |= listed(status is not None and is_success(status) for status in statuses)
+        response.headers |= listed(status is not None and is_success(status) for status in statuses)
     elif is_no_account(statuses):
         return plain(HTTPStatus.NOT_FOUND, "No such account")
-    return done
+    return response
 
 
 def _put(

@@ -1,4 +1,4 @@
-"""HEAD and GET of a container: wire/container_info.py, and a listing."""
+"""HEAD and GET of a container: the headers of wire/container_info.py, and the listing."""
 
 from __future__ import annotations
 
@@ -80,13 +80,13 @@ def get(service: ContainerService, request: Request) -> Response:
 
 
 def missing(info: ContainerInfo | None, more: Mapping[str, str] = {}) -> Response:
-    """404: nothing here (None), or what is known of a deleted container."""
+    """Returns the 404 for a deleted container, with its timestamps, or for one without a database if `info` is None."""
     headers = NO_DATABASE.headers() if info is None else backend_headers(info)
     return plain(HTTPStatus.NOT_FOUND, "No such container", {**headers, **more})
 
 
 def backend_headers(info: ContainerInfo) -> dict[str, str]:
-    """The headers of every answer about a container that exists or existed."""
+    """Returns the headers of every response about a container that exists or has existed."""
     return History(
         _internal(info.created_at),
         _internal(info.put_timestamp),
@@ -97,7 +97,7 @@ def backend_headers(info: ContainerInfo) -> dict[str, str]:
 
 
 def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
-    """Add the headers that only a live container has."""
+    """Adds the headers that only a live container has."""
     info = state.info
     headers |= usage(info.object_count, info.bytes_used)
     headers["x-timestamp"] = _internal(info.created_at)[:16]
@@ -116,7 +116,7 @@ def _digest_headers(request: Request, state: ContainerState) -> dict[str, str]:
 
 
 def _internal(text: str) -> str:
-    """A stored timestamp in full: columns hold `0` for never."""
+    """Returns a stored timestamp in its full form. A column that was never set holds `0`."""
     return text if len(text) >= 16 else Timestamp.parse(text or "0").internal
 
 

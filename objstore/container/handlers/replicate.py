@@ -1,7 +1,4 @@
-"""REPLICATE: what the replicators of other nodes ask of this one's container databases.
-
-See doc/formats/databases.md.
-"""
+"""REPLICATE: the requests of other nodes' replicators to container databases. See doc/formats/databases.md."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Objects' rows: PUT and DELETE one (object servers), UPDATE many at once. Durable when answered.
-See doc/formats/servers.md.
+"""Requests for objects' rows: PUT and DELETE of one row, which object servers send, and UPDATE of many.
 
-A row needs nothing but the database file: a deleted container's database takes rows too (they bring it back when they
-are newer). Where the container is sharded, a caller that accepts redirects is sent to the shard.
+Rows are durable before the response is sent. A row needs only the database file, so the database of a deleted container
+accepts rows too, and a live row revives the container. If the container is sharded, a caller that accepts redirects is
+redirected to the shard. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from objstore.wire import container_update
 from objstore.wire.container_update import Redirect
 
 UPDATE_BYTES_MAX = 64 * 1024 * 1024
-"""Body of one UPDATE."""
+"""The largest body of an UPDATE."""
 
 
 def put_row(service: ContainerService, request: Request, path: BackendPath) -> Response:
@@ -38,7 +38,7 @@ def delete_row(service: ContainerService, request: Request, path: BackendPath) -
 
 
 def update(service: ContainerService, request: Request) -> Response:
-    """Many rows of one container: all of them, or 400 and none."""
+    """Stores many rows of one container. If any row is invalid, none is stored and the response is 400."""
     path = request.backend_path(4, 4)
     timestamp = request.timestamp()
     index = service.row_policy(request)
@@ -51,7 +51,7 @@ def update(service: ContainerService, request: Request) -> Response:
 
 
 def json_list(request: Request) -> list[Any]:
-    """The body as a JSON list. Raises BadRequest, BodyTooLarge."""
+    """Parses the body as a JSON list. Raises BadRequest or BodyTooLarge."""
     if (request.content_length or 0) > UPDATE_BYTES_MAX:
         raise BodyTooLarge(UPDATE_BYTES_MAX)
     body = request.body.read(UPDATE_BYTES_MAX + 1)
@@ -97,7 +97,8 @@ def _added(
     timestamp: Timestamp,
     add: Callable[[], None],
 ) -> bool:
-    """Whether the rows were stored. Where that is due the database is made for them; else False when there is none."""
+    """Stores rows by calling add(), and creates a missing database if that is allowed. Returns False if there is
+    none."""
     try:
         add()
     except NotFound:
@@ -111,7 +112,8 @@ def _added(
 
 
 def _redirect(request: Request, name: str, broker: ContainerBroker) -> Response | None:
-    """301 to the shard that takes this name's updates, when there is one and the caller would follow."""
+    """Returns a 301 to the shard that receives this name's updates, if there is one and the caller accepts
+    redirects."""
     if not container_update.accepts_redirect(request.header):
         return None
     try:

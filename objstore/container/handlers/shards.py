@@ -23,25 +23,25 @@ from objstore.wire.shard_range import ShardRange
 def shard_ranges(
     request: Request, broker: ContainerBroker, state: ContainerState, selection: Selection, headers: dict[str, str]
 ) -> Response:
-    """200 with the ranges that are asked for."""
-    answer = shard_range.Answer.to(request.header, state.sharding)
-    found = _selected(request, broker, selection, answer.is_unfiltered)
-    headers |= answer.headers()
+    """Returns a 200 with the requested shard ranges."""
+    reply = shard_range.Answer.to(request.header, state.sharding)
+    found = _selected(request, broker, selection, reply.is_unfiltered)
+    headers |= reply.headers()
     headers["content-type"] = JSON
-    return Response(HTTPStatus.OK, headers, answer.encode(found))
+    return Response(HTTPStatus.OK, headers, reply.encode(found))
 
 
 def remaining_rows(
     broker: ContainerBroker, selection: Selection, policy_index: int, headers: dict[str, str]
 ) -> Response:
-    """200 with rows and tombstones, which the proxy merges with those of other databases."""
+    """Returns a 200 with rows and tombstones, which the proxy merges with those of other databases."""
     body = json.dumps([row._asdict() for row in broker.rows(selection, policy_index)]).encode()
     headers |= {RECORD_TYPE: shard_range.ROWS, RECORD_POLICY: str(policy_index), "content-type": JSON}
     return Response(HTTPStatus.OK, headers, body)
 
 
 def put_shard_ranges(service: ContainerService, request: Request, path: BackendPath) -> Response:
-    """Merge a list of ranges; makes the container where that is asked for."""
+    """Merges a list of shard ranges, and creates a missing container if the request allows that."""
     timestamp = request.timestamp()
     policy_index = service.policy_of(request)
     ranges = [shard_range.shard_range_of(item) for item in json_list(request)]

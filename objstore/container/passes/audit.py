@@ -1,4 +1,4 @@
-"""container-auditor: the common pass (daemon/db_audit.py) over container databases."""
+"""The container-auditor, which runs the shared audit pass (daemon/db_audit.py) over container databases."""
 
 from __future__ import annotations
 

@@ -1,13 +1,17 @@
-"""The container reconciler: takes objects that were written with the wrong storage policy to the right one.
+"""The container-reconciler, which moves objects that were written with the wrong storage policy to the right one.
 
-When the two halves of a split cluster make the same container with different policies, one policy wins, and the objects
-written with the other are found by nobody. The container replicator puts their rows into the queue .misplaced_objects.
-For each entry this pass asks all replicas of the container what its policy is, copies the object there with a timestamp
-just after its own, and only when that is confirmed deletes the old copy, and only then the entry.
+If both sides of a network partition create the same container with different policies, one policy wins, and the objects
+that were written with the other become unreachable. The container replicator adds their rows to the queue
+.misplaced_objects. For each entry, this pass does the following, each step only after the previous one is confirmed:
 
-Cut off anywhere it begins again: a copy made before is recognised by its timestamp. What cannot be decided (replicas of
-the container that are away or disagree, an object on a node that is away) waits; nothing is deleted for lack of an
-answer. See doc/formats/databases.md. Source: tests/vectors/wire/reconciler.jsonl.
+1. It queries all replicas of the container for its policy.
+2. It copies the object to that policy, with a timestamp just after the object's own.
+3. It deletes the old copy.
+4. It removes the entry.
+
+After an interruption the pass starts again, and recognizes an earlier copy by its timestamp. An entry waits if the
+container's replicas are unavailable or disagree, or if the object may be on a node that is down. Nothing is deleted
+because a response is missing. See doc/formats/databases.md. Source: tests/vectors/wire/reconciler.jsonl.
 """
 
 from __future__ import annotations
@@ -54,14 +58,14 @@ from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import POLICY_INDEX
 
 SLICES = 16
-"""Jobs of a pass, each a share of the entries by their names."""
+"""The number of jobs in a pass. The entries are divided among them by name."""
 ENTRIES_AT_MOST = 100_000
-"""Of one pass; the next one goes on."""
+"""The limit for one pass. The next pass handles the remaining entries."""
 _log = logging.getLogger("objstore.container.reconciler")
 
 
 class QueueRemover(Protocol):
-    """peers.queue_rows.QueueRows, as far as it is used here."""
+    """The part of QueueRows (peers/queue_rows.py) that the reconciler uses."""
 
     def remove(self, account: str, container: str, rows: Sequence[Removal], *, one_by_one: bool = False) -> bool: ...
 
@@ -72,7 +76,7 @@ class ReconcileJob(Job):
 
 
 class ContainerPolicies:
-    """Asks all primaries of a container which policy it has."""
+    """Queries all primaries of a container for its storage policy."""
 
     def __init__(self, calls: NodeClient, ring: Callable[[], Ring], secrets: HashSecrets, clock: Clock) -> None:
         self._calls = calls
@@ -81,7 +85,7 @@ class ContainerPolicies:
         self._clock = clock
 
     def of(self, account: str, container: str) -> int | None:
-        """None: it cannot be told now."""
+        """Returns the container's policy index, or None if it cannot be determined now."""
         ring = self._ring()
         partition = ring.partition(self._secrets.digest(account, container))
         headers = [("X-Timestamp", self._clock.now().internal)]
@@ -93,7 +97,10 @@ class ContainerPolicies:
 
 
 class ContainerReconciler:
-    """The Pass of the objstore-container-reconciler. rank(entry name): how many nodes come before this one."""
+    """The Pass of objstore-container-reconciler.
+
+    rank(entry name): Returns the number of nodes that precede this one in responsibility for an entry.
+    """
 
     name = "container-reconciler"
 
@@ -133,19 +140,19 @@ class ContainerReconciler:
     # The queue
 
     def _found(self, counts: Counter[str]) -> list[Entry]:
-        """Every entry there is; asked for once a pass."""
+        """Returns all entries of the queue, which is listed once per pass."""
         with self._listing:
             if self._entries is None:
                 self._entries = []
                 try:
                     self._find(self._entries, counts)
                 except ListingFailed as error:
-                    _log.warning("%s: the queue cannot be listed; later again", error)
+                    _log.warning("%s: the queue cannot be listed; the next pass will retry", error)
                     counts[FAILURES] += 1
             return self._entries
 
     def _find(self, found: list[Entry], counts: Counter[str]) -> None:
-        """Raises ListingFailed."""
+        """Appends the entries of the queue to `found`. Raises ListingFailed."""
         pages = self._client.pages(f"/v1/{QUEUE_ACCOUNT}")
         listed = {str(row.get("name", "")) for page in pages for row in page.rows}
         for queue in queue_names(self._clock.now(), sorted(listed)):
@@ -155,7 +162,9 @@ class ContainerReconciler:
                     entry = entry_of(queue, row)
                     if entry is None:
                         counts["strange"] += 1
-                        _log.warning("queue=%s row=%r: names no misplaced object; left alone", queue, row.get("name"))
+                        _log.warning(
+                            "queue=%s row=%r: the row is not a queue entry and is skipped", queue, row.get("name")
+                        )
                     else:
                         found.append(entry)
                 if len(found) >= ENTRIES_AT_MOST:
@@ -164,8 +173,10 @@ class ContainerReconciler:
                 self._drop_if_past(queue)
 
     def _drop_if_past(self, queue: str) -> None:
-        """Remove an empty container that is old. A server that still holds an entry refuses, and one that comes late
-        brings the container back."""
+        """Deletes an empty queue container that is older than reclaim_age.
+
+        A server that still holds an entry refuses the DELETE, and a late entry revives the container.
+        """
         if int(queue) < self._clock.now().seconds - self._settings.reclaim_age:
             self._client.request("DELETE", f"/v1/{QUEUE_ACCOUNT}/{queue}").discard()
 
@@ -185,28 +196,32 @@ class ContainerReconciler:
         if index == entry.policy_index:
             step = Step.POP
         elif entry.is_delete:
-            step = self._delete_right(entry, index)
+            step = self._repeat_delete(entry, index)
         else:
-            step = self._take_home(entry, index)
+            step = self._move_object(entry, index)
         counts[step.value] += 1
         if step in (Step.FAIL, Step.LATER):
             return
         if step is Step.DROP:
-            _log.warning("name=%r policy=%d: not found for reclaim_age; given up", entry.path, entry.policy_index)
+            _log.warning(
+                "name=%r policy=%d: the object was not found within reclaim_age; its entry is dropped",
+                entry.path,
+                entry.policy_index,
+            )
         if not self._queue.remove(QUEUE_ACCOUNT, entry.queue, [Removal(entry.name, entry.pop_at)]):
             counts[FAILURES] += 1
 
-    def _delete_right(self, entry: Entry, index: int) -> Step:
-        """A delete that was told to the wrong policy."""
+    def _repeat_delete(self, entry: Entry, index: int) -> Step:
+        """Repeats in the right policy a DELETE that was sent to the wrong one."""
         is_done = self._tombstone(entry.path, index, later(entry.at, TOMBSTONE_OFFSET))
         return Step.DELETE_OLD if is_done else Step.FAIL
 
-    def _take_home(self, entry: Entry, index: int) -> Step:
-        """A write that went to the wrong policy."""
-        response = self._ask("HEAD", entry.path, index)
+    def _move_object(self, entry: Entry, index: int) -> Step:
+        """Moves an object that was written to the wrong policy."""
+        response = self._request_newest("HEAD", entry.path, index)
         response.discard()
         right = Copy.of(response.status, response.headers)
-        source = self._ask("GET", entry.path, entry.policy_index)
+        source = self._request_newest("GET", entry.path, entry.policy_index)
         try:
             wrong = Copy.of(source.status, source.headers)
             step = step_for(entry, right, wrong, self._age_s(entry), self._settings.reclaim_age)
@@ -223,7 +238,7 @@ class ContainerReconciler:
         return step
 
     def _copy(self, path: str, index: int, source: SubResponse, at: Timestamp) -> bool:
-        """Whether a quorum of the right policy has it, or something newer."""
+        """Copies an object. Returns whether a quorum of the right policy now has it, or a newer version."""
         length = source.headers.get("content-length", "")
         if not length.isdigit():
             return False
@@ -240,11 +255,11 @@ class ContainerReconciler:
         headers = {"X-Timestamp": at.internal, POLICY_INDEX: str(index)}
         response = self._client.request("DELETE", path, headers=headers)
         response.discard()
-        # 404: nothing was there, and the tombstones are. 409: something newer is.
+        # 404 means that there was no object, and the tombstones were written. 409 means that a newer version exists.
         return is_success(response.status) or response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
 
-    def _ask(self, method: str, path: str, index: int) -> SubResponse:
-        """Ask for the newest replica, expired or not: an object is moved as it is."""
+    def _request_newest(self, method: str, path: str, index: int) -> SubResponse:
+        """Requests the newest replica, even if it has expired, because an object is moved unchanged."""
         headers = {
             POLICY_INDEX: str(index),
             "X-Newest": "true",
@@ -258,10 +273,10 @@ class ContainerReconciler:
 
 @reads(ContainerReconcilerSettings)
 def factory(surroundings: Surroundings[ContainerReconcilerSettings]) -> ContainerReconciler:
-    """Raises ConfigError."""
+    """Creates the pass. Raises ConfigError."""
     settings, cluster, clock = surroundings.settings, surroundings.cluster, surroundings.clock
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
-    # What is encrypted is moved as it is: under another key it would be another object of the same age.
+    # An encrypted object is moved unchanged. With another key it would be a different object with the same age.
     pipeline = surroundings.pipeline(settings.internal_client_conf_path, without=("encryption",))
     client = InternalClient(pipeline, "objstore container-reconciler")
     calls = direct_client()

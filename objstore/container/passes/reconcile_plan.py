@@ -1,11 +1,12 @@
-"""What the reconciler makes of a queue entry, of a container's replicas and of two copies of an object. Pure.
+"""The reconciler's pure rules: parsing queue entries, choosing a container's policy, and comparing two copies.
 
     account    .misplaced_objects
-    container  the hour of the write, 1795237200
+    container  the hour of the write, such as 1795237200
     row        2:/AUTH_a/c/o, content type application/x-put or application/x-delete, etag: the row's created_at
 
-Timestamps derived from the write's own: tombstones of the old copy +1, removal of the entry +2, the moved
-object +3; so whatever is written later by a client wins over all of them. See doc/formats/databases.md.
+The reconciler derives its timestamps from that of the write by adding an offset: 1 for the tombstones of the old copy,
+2 for the removal of the entry, and 3 for the moved object. Any later write by a client therefore wins over all of them.
+See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -32,8 +33,13 @@ _NOT_MOVED = frozenset({
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """queue: container it stands in. name: of its row. at: of the write that landed in policy_index. recorded_at: of
-    the row, so that a later one of the same name survives its removal."""
+    """One entry of the queue.
+
+    queue: The queue container that holds the entry.
+    name: The name of the entry's row.
+    at: The timestamp of the write that went to `policy_index`.
+    recorded_at: The timestamp of the row. A later row with the same name survives the removal of this one.
+    """
 
     queue: str
     name: str
@@ -55,7 +61,7 @@ class Entry:
 
 
 def entry_of(queue: str, row: Mapping[str, object]) -> Entry | None:
-    """The entry in a row of a JSON listing; None for a row that is not an entry, which is left alone."""
+    """Parses a row of a JSON listing. Returns None if the row is not an entry."""
     name, etag, kind = str(row.get("name", "")), str(row.get("hash", "")), str(row.get("content_type", ""))
     index, colon, path = name.partition(":")
     parts = path.split("/", 3)
@@ -73,13 +79,16 @@ def entry_of(queue: str, row: Mapping[str, object]) -> Entry | None:
 
 
 def queue_container(at: Timestamp) -> str:
-    """The container of the queue for a write of that time."""
+    """Returns the name of the queue container for a write with this timestamp."""
     return str(int(at.seconds) // HOUR_S * HOUR_S)
 
 
 def queue_names(now: Timestamp, listed: Sequence[str]) -> list[str]:
-    """The queue's containers to look into, the oldest first: those the account lists, and those of this hour and the
-    last, which it may not have heard of yet."""
+    """Returns the queue containers to list, oldest first.
+
+    These are the ones in the account's listing, and those of the current and the previous hour, which may not have been
+    reported to the account yet.
+    """
     hour = int(queue_container(now))
     return sorted({str(hour), str(max(0, hour - HOUR_S)), *filter(_is_index, listed)}, key=int)
 
@@ -93,36 +102,40 @@ def later(at: Timestamp, offset: int) -> Timestamp:
 
 
 def claim_of(status: int, headers: Mapping[str, str]) -> int | None:
-    """The policy that a replica of a container says it has; None when it knows nothing: a database that is missing is
-    no evidence for policy 0, though that is what its 404 says."""
+    """Returns the policy that a container replica reports, or None if the replica does not know it.
+
+    A missing database is no evidence for policy 0, although its 404 response names that policy.
+    """
     return known_policy(headers) if is_success(status) or status == HTTPStatus.NOT_FOUND else None
 
 
 def policy_of(claims: Iterable[int | None]) -> int | None:
-    """The container's policy, when a majority of its primaries knows it and all who do agree. None: not yet; replicas
-    that disagree settle that among themselves first."""
-    said = list(claims)
-    known = [index for index in said if index is not None]
-    return known[0] if 2 * len(known) > len(said) and len(set(known)) == 1 else None
+    """Returns the container's policy if a majority of its primaries report one, and all that do agree.
+
+    Otherwise returns None. Replicas that disagree first have to converge by replication.
+    """
+    reported = list(claims)
+    known = [index for index in reported if index is not None]
+    return known[0] if 2 * len(known) > len(reported) and len(set(known)) == 1 else None
 
 
 class Step(Enum):
     """The next step for a misplaced object."""
 
     MOVE = "moved"
-    """Copy it, then delete the old one."""
+    """Copy the object, and then delete the old copy."""
     DELETE_OLD = "superseded"
-    """The right place has it, or something newer: only the old copy has to go."""
+    """The right policy has the object or a newer version, so only the old copy has to be deleted."""
     POP = "nothing_to_do"
     DROP = "dropped"
-    """Nothing was found for so long that nothing will be."""
+    """The object has been missing for so long that it will not be found."""
     LATER = "missing"
     FAIL = "failures"
 
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """What a policy says about an object. timestamp: of the object or its tombstone, ZERO when nothing is known."""
+    """The state of an object in one policy. `timestamp` is that of the object or its tombstone, or ZERO if unknown."""
 
     status: int
     timestamp: Timestamp = ZERO
@@ -144,25 +157,28 @@ class Copy:
 
 
 def step_for(entry: Entry, right: Copy, wrong: Copy, age_s: float, reclaim_age_s: float) -> Step:
-    """Of a write that landed in the wrong policy. right, wrong: the newest replica's word in each policy."""
+    """Decides the next step for a write that went to the wrong policy.
+
+    right, wrong: The state of the newest replica in each policy.
+    """
     if not (right.is_an_answer and wrong.is_an_answer):
         return Step.FAIL
-    # A move of ours keeps the ticks of what it moved.
+    # A moved object keeps the ticks of the original.
     if wrong.is_there:
         if right.timestamp.ticks > wrong.timestamp.ticks:
             return Step.DELETE_OLD
         if wrong.timestamp < entry.at:
-            return _missing(age_s, reclaim_age_s)  # An older copy; the one that counts may be on a node that is away.
+            return _missing(age_s, reclaim_age_s)  # This copy is older. The current one may be on a node that is down.
         return Step.MOVE
     if right.timestamp.ticks >= entry.at.ticks:
-        return Step.DELETE_OLD  # Moved before, or overwritten; a copy on a node that is away has to hear of it.
+        return Step.DELETE_OLD  # It was moved or overwritten. A replica that is down needs the tombstone.
     if wrong.timestamp >= entry.at:
-        return Step.POP  # Deleted where it was; that delete has an entry of its own.
+        return Step.POP  # It was deleted in the wrong policy, and that DELETE has its own entry.
     return _missing(age_s, reclaim_age_s)
 
 
 def moved_headers(headers: Mapping[str, str]) -> dict[str, str]:
-    """Headers of the PUT that makes the copy, from those of the GET. Lower-case names."""
+    """Returns the headers for the PUT of the copy, given those of the GET. Names are in lower case."""
     return {
         name: value for name, value in headers.items() if name not in _NOT_MOVED and not name.startswith("x-backend-")
     }
@@ -173,7 +189,7 @@ def _missing(age_s: float, reclaim_age_s: float) -> Step:
 
 
 def _listed_at(text: str) -> Timestamp:
-    """The timestamp in last_modified of a listing. Raises ValueError."""
+    """Parses the last_modified value of a listing. Raises ValueError."""
     moment = datetime.fromisoformat(text).replace(tzinfo=UTC)
     whole = int(moment.replace(microsecond=0).timestamp())
     return Timestamp(whole * TICKS_PER_SECOND + moment.microsecond // 10)

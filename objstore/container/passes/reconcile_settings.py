@@ -1,4 +1,4 @@
-"""[container-reconciler]: Swift's option names and defaults."""
+"""The settings of [container-reconciler]. Names and defaults are Swift's."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from objstore.daemon.settings import DaemonSettings
 
 @dataclass(frozen=True)
 class ContainerReconcilerSettings(DaemonSettings):
-    """Takes objects that were written with another policy than their container's to where they belong. The
-    nodes of a cluster share the work by themselves."""
+    """Moves objects that were written with the wrong storage policy to their container's policy. The nodes of a cluster
+    divide the work automatically."""
 
     interval: float = setting("30", decimal(0), "Seconds from the start of one pass to the start of the next.")
     reclaim_age: float = setting(
-        "604800", decimal(0), "Age at which an entry whose object cannot be found is dropped. The same on every node."
+        "604800", decimal(0), "Seconds until an entry whose object is not found is dropped. Use one value on all nodes."
     )
     processes: int = setting(
-        "0", number(0), "Share the work among so many daemons, each with its own `process`; 0: all nodes share it."
+        "0", number(0), "Number of daemons that divide the work, each with its own `process`; 0: all nodes divide it."
     )
-    process: int = setting("0", number(0), "Which of these this one is, from 0.")
+    process: int = setting("0", number(0), "Index of this daemon among `processes`, starting at 0.")
     internal_client_conf_path: str = setting(
         "", text, "An internal-client.conf with the pipeline to use; empty: the proxy alone."
     )

@@ -1,8 +1,10 @@
-"""container-replicator: what containers need beside the common engine (replication/db_replicator.py).
+"""The container-replicator: the work that containers add to the shared replicator (replication/db_replicator.py).
 
-Before a container is sent its misplaced rows go to the reconciler's queue: into a database on this device, which is
-then replicated to where the queue belongs like any other. They are noted as queued only after they are durable there.
-Rows that have arrived in a sharded container are forwarded to its shards (shard_upkeep.py).
+Before a container is replicated, its misplaced rows are added to the reconciler's queue. They go into a queue database
+on the same drive, which is then replicated to its primaries like any other database. Rows are recorded as queued only
+after they are durable there.
+
+Rows that have arrived in a sharded container are forwarded to its shards (container/shard_upkeep.py).
 """
 
 from __future__ import annotations
@@ -31,12 +33,12 @@ from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 
 BATCHES_MAX = 100
-"""Of misplaced rows of one container in one pass."""
+"""The number of batches of misplaced rows that one pass reads from one container."""
 
 
 @dataclass(frozen=True, slots=True)
 class Containers:
-    """What container replication does differently (db_replicator.Kindred)."""
+    """The replicator's hooks for container databases."""
 
     secrets: HashSecrets
     ring: Callable[[], Ring]
@@ -66,7 +68,11 @@ class Containers:
         return tuple(queues)
 
     def may_go(self, connection: sqlite3.Connection) -> bool:
-        """The account must have heard of the deletion. A root stays while it has shards, or they would be lost."""
+        """Returns whether a deleted container's database may be removed.
+
+        The account must have acknowledged the deletion. A root is kept while it has shards, which would otherwise be
+        lost.
+        """
         info = read_info(connection)
         if shards.is_root(info) and shards.read_ranges(connection):
             return False
@@ -78,7 +84,7 @@ class Containers:
         )
 
     def settle(self, database: Database) -> None:
-        """Have the directory of synced containers say what the metadata says now."""
+        """Updates the directory of synced containers to match the current metadata."""
         ContainerBroker(database).settle_sync_link()
 
     def _entries(self, found: misplaced.Found) -> dict[str, list[ObjectRow]]:
@@ -87,12 +93,12 @@ class Containers:
             try:
                 queue, entry = misplaced.queue_entry(found.account, found.container, row)
             except InvalidTimestamp:
-                continue  # Nobody could tell which of two such objects is newer.
+                continue  # Without a valid timestamp, the reconciler could not tell which copy is newer.
             queues.setdefault(queue, []).append(entry)
         return queues
 
     def _add(self, database: Database, queue: str, rows: Sequence[ObjectRow]) -> Location:
-        """Put rows into a queue on this database's device, made when missing."""
+        """Adds rows to a queue container on this database's drive, and creates that container if it is missing."""
         account = misplaced.QUEUE_ACCOUNT
         hash_hex = self.secrets.hash_path(account, queue)
         partition = self.ring().partition(bytes.fromhex(hash_hex))

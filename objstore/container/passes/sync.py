@@ -1,10 +1,11 @@
-"""container-sync: brings the objects of containers that have X-Container-Sync-To and -Key to other clusters.
+"""The container-sync daemon, which copies the objects of containers with X-Container-Sync-To and -Key to other
+clusters.
 
-Which containers those are stands in a directory of links per device (db/sync_links.py); a job is one of them. Only
-primaries work, each on its own database: sync_container.py tells what a turn does, sync_row.py what a row needs. A
-container that is sharded is left alone, and said to be: its rows lie in other databases than its points.
+Each drive has a directory of links to these containers (db/container/sync_links.py), and each link is one job. Only
+primaries sync, each from its own database. container.py describes the work for one container, and row.py the work for
+one row. A sharded container is skipped with a warning, because its rows and its sync points are in different databases.
 
-Nothing is ever deleted or changed here but the two points, and the link of a container that is no longer synced.
+The only local changes are to the two sync points, and the removal of the link of a container that is no longer synced.
 See doc/formats/names.md, doc/formats/databases.md and doc/formats/servers.md.
 """
 
@@ -42,10 +43,11 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.devices import Devices
 from objstore.runtime.netinfo import local_addresses
 
-_AWAY_S = 60.0
-"""How long nothing is tried with a cluster that was away, at most; less where passes come more often."""
+_SUPPRESSION_S = 60.0
+"""The longest time for which an unreachable cluster is skipped. The interval between passes applies if it is
+shorter."""
 _FILTERS = ("slo", "symlink")
-"""Without them manifests and links would be read as what they lead to, or in no form that can be sent."""
+"""Without these filters, manifests and links could not be read in a form that can be sent to another cluster."""
 _log = logging.getLogger("objstore.container-sync")
 
 
@@ -61,12 +63,16 @@ class CannotRead(Job):
 
 SyncJob = SyncContainer | CannotRead
 ShareOf = Callable[[str, str], Share | None]
-"""Of a device and a partition: which primary this is; None for a handoff."""
+"""Returns the share of a drive in a partition, or None if the drive is a handoff."""
 
 
 @dataclass(slots=True)
 class ContainerSync:
-    """The Pass of objstore-container-sync. client: the pipeline that reads objects here. realms: as they are now."""
+    """The Pass of objstore-container-sync.
+
+    realms: Returns the current realms.
+    client: The pipeline that reads local objects.
+    """
 
     settings: ContainerSyncSettings
     devices: Devices
@@ -79,9 +85,9 @@ class ContainerSync:
     clock: Clock
     memory: Memory = field(default_factory=Memory)
     name: str = "container-sync"
-    _away_until: dict[str, float] = field(default_factory=dict, init=False)
+    _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
 
-    # Finding
+    # Finding jobs
 
     def jobs(self, scope: Scope) -> Iterator[SyncJob]:
         for device in self.devices.all_names():
@@ -96,11 +102,11 @@ class ContainerSync:
         except (OSError, DeviceUnavailable) as error:
             yield CannotRead(f"{device}/sync_containers", device, str(error))
 
-    # Doing
+    # Running jobs
 
     def run(self, job: SyncJob) -> Counts:
         if isinstance(job, CannotRead):
-            _log.error("device=%s error=%r: its synced containers cannot be found", job.device, job.reason)
+            _log.error("device=%s error=%r: the drive's synced containers cannot be listed", job.device, job.reason)
             return {FAILURES: 1}
         try:
             return self._sync(job)
@@ -124,7 +130,7 @@ class ContainerSync:
             broker.settle_sync_link()
             return {"not_synced": 1}
         if self.secrets.hash_path(found.info.account, found.info.container) != job.location.hash:
-            _log.error("container=%s name=%r: does not belong where it lies", job.key, found.info.path)
+            _log.error("container=%s name=%r: the database's path does not match its name", job.key, found.info.path)
             return {FAILURES: 1}
         share = self.share_of(job.device, job.location.partition)
         if share is None:
@@ -137,14 +143,14 @@ class ContainerSync:
         except BadRequest as error:
             _log.warning("container=%r reason=%r: cannot be synced", found.info.path, error.reason)
             return {FAILURES: 1}
-        return self._take_turn(broker, state, share, target)
+        return self._sync_rows(broker, state, share, target)
 
-    def _take_turn(self, broker: ContainerBroker, state: SyncState, share: Share, target: Target) -> Counts:
+    def _sync_rows(self, broker: ContainerBroker, state: SyncState, share: Share, target: Target) -> Counts:
         began = self.clock.monotonic()
-        if self._away_until.get(target.root, began) > began:
+        if self._suppressed_until.get(target.root, began) > began:
             return {"suppressed": 1}
         limits_s = {1: self.settings.container_time / 2, 2: self.settings.container_time}
-        turn = ContainerTurn(
+        sync_run = ContainerTurn(
             broker,
             state,
             share,
@@ -153,22 +159,24 @@ class ContainerSync:
             self.settings.sync_row_concurrency,
             lambda step: self.clock.monotonic() - began < limits_s[step],
         )
-        counts = turn.run()
-        if turn.ended_by is not None:
-            _log.warning("container=%r target=%s reason=%r: put off", state.info.path, target.url, turn.ended_by.why)
-            if turn.ended_by.verdict is Verdict.AWAY:
+        counts = sync_run.run()
+        if sync_run.ended_by is not None:
+            _log.warning(
+                "container=%r target=%s reason=%r: sync postponed", state.info.path, target.url, sync_run.ended_by.why
+            )
+            if sync_run.ended_by.verdict is Verdict.AWAY:
                 self._suppress(target.root)
         return {"synced": 1, **counts}
 
     def _suppress(self, root: str) -> None:
         now = self.clock.monotonic()
-        self._away_until = {known: until for known, until in self._away_until.items() if until > now}
-        self._away_until[root] = now + min(_AWAY_S, self.settings.interval)
+        self._suppressed_until = {known: until for known, until in self._suppressed_until.items() if until > now}
+        self._suppressed_until[root] = now + min(_SUPPRESSION_S, self.settings.interval)
 
 
 @reads(ContainerSyncSettings)
 def factory(surroundings: Surroundings[ContainerSyncSettings]) -> ContainerSync:
-    """Raises ConfigError."""
+    """Creates the pass. Raises ConfigError."""
     settings, cluster = surroundings.settings, surroundings.cluster
     databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_OF_A_WALK)
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
@@ -198,7 +206,7 @@ def factory(surroundings: Surroundings[ContainerSyncSettings]) -> ContainerSync:
 
 
 def share_in(ring: Ring, addresses: Collection[str], port: int, device: str, partition: str) -> Share | None:
-    """Which primary of a partition a device of this node is."""
+    """Returns a local drive's position among the primaries of a partition, or None if it is not a primary."""
     here = local_devices(ring, addresses, port).get(device)
     number = int(partition)
     if here is None or number >= ring.partition_count:

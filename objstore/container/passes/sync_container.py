@@ -1,17 +1,20 @@
-"""One container in one pass: first what others should have brought by now, then this replica's own share of the news.
+"""The sync of one container in one pass: first the rows that should be there by now, then this replica's new rows.
 
-Every primary of a container has its own database with its own two points (db/sync_rows.py), and does in each pass:
+Each primary of a container has its own database with its own two sync points (db/container/sync_rows.py). In each pass
+it performs two steps:
 
-1. Of the rows up to point 1, tried by this one or left to others in earlier passes: all that are above point 2 and not
-   known to be there. The other cluster is asked first, so that what others brought costs a HEAD. Point 2 follows as far
-   as everything is confirmed.
-2. Of the rows above point 1: those that are its own, by a hash of the name among the primaries. Point 1 follows as far
-   as they were tried.
+1. It syncs all unconfirmed rows between point 2 and point 1, which it has tried or left to other primaries in earlier
+   passes. The remote cluster is queried first, so a row that another primary has sent costs one HEAD. Point 2 advances
+   as far as all rows are confirmed.
+2. It syncs its own share of the rows above point 1. The primaries divide these rows by a hash of the name. Point 1
+   advances as far as the rows were tried.
 
-So no primary waits for another one, most objects are sent once, and a row that could not be brought, by whomever, holds
-point 2 back until it is there. What fails is bounded: a step ends when the other cluster is away or refuses us for some
-rows in a row, or after many rows that failed by themselves. It never ends twice at the same rows: step 1 goes on behind
-them in the next pass, and point 1 passes what was tried.
+No primary waits for another, most objects are sent once, and a row that no primary could send holds point 2 back until
+it succeeds.
+
+Failures are bounded. A step ends if the remote cluster is unreachable or refuses several consecutive rows, or after
+many rows have failed individually. The same rows never end a step twice: step 1 resumes after them in the next pass,
+and point 1 advances past the rows that were tried.
 """
 
 from __future__ import annotations
@@ -30,19 +33,21 @@ from objstore.db.sync_rows import SyncRow, SyncState, raise_points, rows_after
 from objstore.runtime.several import several
 
 BATCH = 64
-"""Rows between two looks at the clock and two notes in the database."""
+"""The number of rows between two checks of the clock, and between two updates of the sync points."""
 FAILED_AT_MOST = 100
-"""Rows of a step that fail by themselves."""
+"""The number of individually failed rows that ends a step."""
 AWAY_AT_MOST = 3
-"""Rows of a step, none between them done, for which the other cluster was away or refused us; with several under way, a
-few more."""
+"""The number of rows, without a success between them, for which the remote cluster may be unreachable or refuse.
+
+The step then ends. Rows that are already in flight still complete.
+"""
 _LOGGED_AT_MOST = 5
 _log = logging.getLogger("objstore.container-sync")
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """Which of the primaries this one is."""
+    """This replica's index among the container's primaries, and the number of primaries."""
 
     index: int
     count: int
@@ -54,8 +59,12 @@ class Share:
 
 @dataclass(slots=True)
 class ContainerTurn:
-    """bring: of one row. concurrency: rows at once. has_time: asked before every batch of a step; given the step's
-    number."""
+    """The work on one container in one pass.
+
+    bring: Syncs one row.
+    concurrency: The number of rows that are synced concurrently.
+    has_time: Is called with the step's number before each batch, and returns whether the step may continue.
+    """
 
     broker: ContainerBroker
     state: SyncState
@@ -66,34 +75,34 @@ class ContainerTurn:
     has_time: Callable[[int], bool]
     counts: Counter[str] = field(default_factory=Counter)
     ended_by: Said | None = None
-    """Why the last step that ran ended early, if it did because of the other cluster."""
+    """The result that ended the most recent step early, if the remote cluster was the cause."""
     _tried: int = field(init=False, default=-1)
     _done: int = field(init=False, default=-1)
-    _away: int = field(init=False, default=0)
+    _unavailable: int = field(init=False, default=0)
     _failed: int = field(init=False, default=0)
 
     def run(self) -> Counter[str]:
-        """Do the turn; counts of the pass."""
+        """Runs both steps, and returns the counts for the pass."""
         self._tried, self._done = self.state.tried, self.state.done
         for step in (self._check_others, self._do_own):
-            self._away = self._failed = 0
+            self._unavailable = self._failed = 0
             self.ended_by = None
             if not step():
-                _log.info("container=%r: has another target or database now; begun anew", self.state.info.path)
+                _log.info("container=%r: the target or database changed; sync restarts", self.state.info.path)
                 break
         return self.counts
 
-    # Step 1; both steps return False when what they did could not be noted.
+    # Step 1. Both steps return False if their progress could not be recorded.
 
     def _check_others(self) -> bool:
         begin = max(self.progress.resume, self._done)
         for after, through in ((begin, self._tried), (self._done, begin)):
             position = after
             while rows := self._rows(position, through):
-                if not (self.has_time(1) and self._goes_on()):
+                if not (self.has_time(1) and self._may_continue()):
                     self.progress.resume = position
                     return True
-                self._bring([row for row in rows if row.row_id not in self.progress.confirmed])
+                self._sync_batch([row for row in rows if row.row_id not in self.progress.confirmed])
                 position = rows[-1].row_id
                 if not self._note_done():
                     return False
@@ -101,7 +110,7 @@ class ContainerTurn:
         return True
 
     def _note_done(self) -> bool:
-        """Raise point 2 as far as everything is confirmed; False when this container has another target now."""
+        """Raises point 2 as far as all rows are confirmed. Returns False if the container's target has changed."""
         reached = self._done
         for rows in self._batches(self._done, self._tried):
             now = self.progress.reached(reached, [row.row_id for row in rows])
@@ -114,61 +123,64 @@ class ContainerTurn:
             return True
         self._done = reached
         self.progress.forget_through(reached)
-        return self._noted()
+        return self._save_points()
 
     # Step 2
 
     def _do_own(self) -> bool:
-        while self.has_time(2) and self._goes_on():
+        while self.has_time(2) and self._may_continue():
             rows = self._rows(self._tried, None)
             if not rows:
                 break
-            untried = self._bring([row for row in rows if self.share.owns(row.name)])
+            untried = self._sync_batch([row for row in rows if self.share.owns(row.name)])
             self._tried = min(untried, default=rows[-1].row_id + 1) - 1
-            if not self._noted():
+            if not self._save_points():
                 return False
         return True
 
-    # Both
+    # Both steps
 
-    def _bring(self, rows: Sequence[SyncRow]) -> list[int]:
-        """The ROWIDs that were not tried, because the step is over. Manifests come after what they may be made of."""
+    def _sync_batch(self, rows: Sequence[SyncRow]) -> list[int]:
+        """Syncs rows, and returns the ROWIDs that were not tried because the step ended.
+
+        Manifests are sent last, because the other rows may be their segments.
+        """
         untried = []
-        for of_manifests in (False, True):
-            batch = [row for row in rows if row.is_manifest == of_manifests]
-            for row, said in zip(batch, several(self.concurrency, self._one, batch), strict=True):
-                if said is None:
+        for is_manifest in (False, True):
+            batch = [row for row in rows if row.is_manifest == is_manifest]
+            for row, result in zip(batch, several(self.concurrency, self._sync_row, batch), strict=True):
+                if result is None:
                     untried.append(row.row_id)
                 else:
-                    self._count(row, said)
+                    self._count(row, result)
         return untried
 
-    def _one(self, row: SyncRow) -> Said | None:
-        if not self._goes_on():
+    def _sync_row(self, row: SyncRow) -> Said | None:
+        if not self._may_continue():
             return None
-        said = self.bring(row)
-        if said.verdict is Verdict.DONE:
-            self._away = 0
-        elif said.verdict is Verdict.FAILED:
+        result = self.bring(row)
+        if result.verdict is Verdict.DONE:
+            self._unavailable = 0
+        elif result.verdict is Verdict.FAILED:
             self._failed += 1
         else:
-            self._away += 1
-            if self._away >= AWAY_AT_MOST:
-                self.ended_by = said
-        return said
+            self._unavailable += 1
+            if self._unavailable >= AWAY_AT_MOST:
+                self.ended_by = result
+        return result
 
-    def _count(self, row: SyncRow, said: Said) -> None:
-        if said.verdict is Verdict.DONE:
+    def _count(self, row: SyncRow, result: Said) -> None:
+        if result.verdict is Verdict.DONE:
             self.progress.confirmed.add(row.row_id)
-            self.counts["deletes" if row.is_deleted else "confirmed" if said.is_known else "puts"] += 1
+            self.counts["deletes" if row.is_deleted else "confirmed" if result.is_known else "puts"] += 1
             return
         self.counts[FAILURES] += 1
         if self.counts[FAILURES] <= _LOGGED_AT_MOST:
             _log.warning(
-                "container=%r object=%r reason=%r: not synced, tried again", self.state.info.path, row.name, said.why
+                "container=%r object=%r reason=%r: not synced; will retry", self.state.info.path, row.name, result.why
             )
 
-    def _goes_on(self) -> bool:
+    def _may_continue(self) -> bool:
         return self.ended_by is None and self._failed < FAILED_AT_MOST
 
     def _rows(self, after: int, through: int | None) -> list[SyncRow]:
@@ -179,6 +191,6 @@ class ContainerTurn:
             yield rows
             after = rows[-1].row_id
 
-    def _noted(self) -> bool:
+    def _save_points(self) -> bool:
         tried, done = self._tried, self._done
         return self.broker.database.write(lambda connection: raise_points(connection, self.state, tried, done))

@@ -1,8 +1,8 @@
-"""Another cluster, as container sync sees it: what it has, and what it says to what we bring.
+"""The requests that container sync sends to a remote cluster, and the interpretation of their responses.
 
-Every request is signed and carries the timestamp of the original. Answers become a Verdict; only a plain "yes", "I have
-that" or "I have something newer" counts as done, everything else leaves the row to be tried again. Nothing that the
-other cluster says makes us delete or change anything of ours. See doc/formats/servers.md.
+Every request is signed and carries the timestamp of the original. A row counts as done only if the remote cluster has
+accepted it, already has it, or has a newer version. After any other response the row is retried. No response causes a
+local deletion or change. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -21,24 +21,28 @@ from objstore.http.client import PeerError
 from objstore.http.outgoing import Headers, OpenAnswer, ServiceError
 from objstore.http.status import HTTPStatus, is_success
 
-_ANSWER_BYTES = 65536
-_AS_IT_IS = "?symlink=get"
-"""A link itself, not what it leads to."""
+_RESPONSE_BYTES = 65536
+_LINK_ITSELF = "?symlink=get"
+"""Requests a symlink itself instead of its target."""
 
 
 class Verdict(Enum):
     DONE = "done"
     FAILED = "failed"
-    """This row, by what is wrong with it here or with its place there; others may do better."""
+    """This row failed, locally or in the remote cluster. Other rows may succeed."""
     AWAY = "away"
-    """The other cluster cannot be reached, is silent or breaks off."""
+    """The remote cluster is unreachable or unresponsive, or has closed the connection."""
     REFUSED = "refused"
-    """It does not know us, or has no such container: other rows will hardly do better."""
+    """The remote cluster rejects the credentials or lacks the container, so other rows will probably fail too."""
 
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """why: for the log; '' when done. is_known: done without sending anything."""
+    """The result of syncing one row.
+
+    why: The reason for a failure, for the log. It is empty if the row is done.
+    is_known: The row is done although nothing was sent.
+    """
 
     verdict: Verdict
     why: str = ""
@@ -50,11 +54,11 @@ KNOWN = Said(Verdict.DONE, is_known=True)
 
 
 class SourceBroken(Exception):
-    """The object could not be read to its end."""
+    """The local object could not be read to its end."""
 
 
 class Client(Protocol):
-    """http.outgoing.Outgoing, as far as it is used here."""
+    """The part of the HTTP client in http/outgoing.py that container sync uses."""
 
     def open(
         self,
@@ -67,26 +71,26 @@ class Client(Protocol):
 
 
 class Peer:
-    """clients: one for each way to the other cluster; each request takes the next."""
+    """A client of remote clusters. `clients` has one HTTP client for each route, and requests use them in rotation."""
 
     def __init__(self, clients: Sequence[Client]) -> None:
         assert clients
         self._clients: Iterator[Client] = cycle(clients)
 
     def newest(self, target: Target, name: str, at: Timestamp) -> Timestamp | Said:
-        """The timestamp of what is there, ZERO for nothing. Said, when that cannot be told."""
-        answer = self._ask("HEAD", target, name, at, query=_AS_IT_IS)
-        if isinstance(answer, Said):
-            return answer
-        status, headers = answer
+        """Returns the timestamp of the remote object, ZERO if there is none, or a RowSyncResult if the query failed."""
+        response = self._request("HEAD", target, name, at, query=_LINK_ITSELF)
+        if isinstance(response, Said):
+            return response
+        status, headers = response
         if status == HTTPStatus.NOT_FOUND:
             return ZERO
         if not is_success(status):
-            return _said("HEAD", status)
+            return _failure("HEAD", status)
         try:
             return Timestamp.parse(headers.get("x-timestamp", ""))
         except InvalidTimestamp:
-            return ZERO  # Whatever it is, a PUT finds out which is newer.
+            return ZERO  # A PUT will find out which version is newer.
 
     def put(
         self,
@@ -98,28 +102,29 @@ class Peer:
         length: int,
         query: str = "",
     ) -> Said:
-        """headers: WSGI strings. What reading the body raises means that it was cut off: the row failed."""
-        answer = self._ask("PUT", target, name, at, list(headers.items()), body, length, query)
-        if isinstance(answer, Said):
-            return answer
-        status = answer[0]
+        """Uploads an object. `headers` are WSGI strings. If reading the body raises an error, the row has failed."""
+        response = self._request("PUT", target, name, at, list(headers.items()), body, length, query)
+        if isinstance(response, Said):
+            return response
+        status = response[0]
         if status == HTTPStatus.CONFLICT:
-            return DONE  # It has something newer.
+            return DONE  # The remote cluster has a newer version.
         if status == HTTPStatus.NOT_FOUND:
-            return Said(Verdict.REFUSED, "PUT was answered with 404: there is no such container")
-        return DONE if is_success(status) else _said("PUT", status)
+            return Said(Verdict.REFUSED, "PUT returned 404: there is no such container")
+        return DONE if is_success(status) else _failure("PUT", status)
 
     def delete(self, target: Target, name: str, at: Timestamp) -> Said:
-        answer = self._ask("DELETE", target, name, at)
-        if isinstance(answer, Said):
-            return answer
-        status = answer[0]
-        # 404: nothing was there, and what comes later and is older finds the tombstone. 409: something newer is.
+        response = self._request("DELETE", target, name, at)
+        if isinstance(response, Said):
+            return response
+        status = response[0]
+        # 404 means that there was no object, and the tombstone rejects older writes. 409 means that a newer version
+        # exists.
         if is_success(status) or status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
             return DONE
-        return _said("DELETE", status)
+        return _failure("DELETE", status)
 
-    def _ask(
+    def _request(
         self,
         method: str,
         target: Target,
@@ -132,30 +137,33 @@ class Peer:
     ) -> tuple[int, Mapping[str, str]] | Said:
         path = target.object_path(name)
         if not isinstance(body, bytes):
-            body = _from_here(body)
+            body = _local_body(body)
         signed = target.credentials(method, path, at.normal, os.urandom(16).hex())
         try:
             with next(self._clients).open(
                 method, target.root + path + query, [*headers, *signed], body, length
-            ) as answer:
-                answer.read_all(_ANSWER_BYTES)
-                return answer.status, answer.headers
+            ) as response:
+                response.read_all(_RESPONSE_BYTES)
+                return response.status, response.headers
         except ServiceError as error:
             return Said(Verdict.AWAY, str(error))
         except (SourceBroken, ValueError) as error:
-            return Said(Verdict.FAILED, f"{method}: what was read here broke off: {error}")
+            return Said(Verdict.FAILED, f"{method}: reading the local object failed: {error}")
 
 
-def _from_here(body: Iterable[bytes]) -> Iterator[bytes]:
-    """What goes wrong in reading it is not the other cluster's fault. Raises SourceBroken."""
+def _local_body(body: Iterable[bytes]) -> Iterator[bytes]:
+    """Yields a local body, and raises SourceBroken for read errors so that the remote cluster is not blamed for
+    them."""
     try:
         yield from body
     except (DomainError, PeerError, OSError) as error:
         raise SourceBroken(str(error)) from error
 
 
-def _said(method: str, status: int) -> Said:
-    why = f"{method} was answered with {status}"
+def _failure(method: str, status: int) -> Said:
+    reason = f"{method} returned {status}"
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
-        return Said(Verdict.REFUSED, f"{why}: is the key the same on both sides, and the realm's?")
-    return Said(Verdict.FAILED, why)
+        return Said(
+            Verdict.REFUSED, f"{reason}: check that the container's key and the realm's key match on both sides"
+        )
+    return Said(Verdict.FAILED, reason)

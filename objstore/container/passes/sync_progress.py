@@ -1,8 +1,8 @@
-"""What a process remembers of containers it syncs, between passes: which rows above the durable point are there. Pure.
+"""An in-memory record, kept between passes, of the rows above the durable sync point that the remote cluster has.
 
-Point 2 of a container stops before the first row that could not be brought, however many behind it were. Remembering
-those saves asking the other cluster about them again in every pass. It is memory alone: a process that starts anew asks
-again, and nothing depends on it.
+Point 2 of a container stops before the first row that could not be sent, even if many later rows were sent. Recording
+those rows avoids querying the remote cluster for them in every pass. The record is only a cache: a restarted process
+queries again, and correctness does not depend on it.
 """
 
 from __future__ import annotations
@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 REMEMBERED_MAX = 200_000
-"""Rows, of all containers together; past it everything is forgotten."""
+"""The number of rows for all containers together. Above this limit the whole cache is cleared."""
 
 
 class Progress:
-    """Of one container since it has its target: the same one set again may mean that all is to be brought again.
-    resume: the ROWID after which the next pass tries rows again."""
+    """The progress of one container since its target was set. Setting the same target again may require a full resync.
+
+    resume: The ROWID after which the next pass retries rows.
+    """
 
     __slots__ = ("since", "confirmed", "resume")
 
@@ -25,7 +27,7 @@ class Progress:
         self.resume = -1
 
     def reached(self, done: int, row_ids: Iterable[int]) -> int:
-        """How far everything is confirmed. row_ids: those above `done`, in order."""
+        """Returns the ROWID up to which all rows are confirmed. `row_ids` are those above `done`, in order."""
         for row_id in row_ids:
             if row_id not in self.confirmed:
                 break
@@ -37,7 +39,7 @@ class Progress:
 
 
 class Memory:
-    """Progress of containers by database id."""
+    """The progress of containers, by database id."""
 
     def __init__(self, most: int = REMEMBERED_MAX) -> None:
         self._most = most
@@ -50,6 +52,6 @@ class Memory:
         return known
 
     def tidy(self) -> None:
-        """Called between passes."""
+        """Clears the cache if it has grown too large. Called between passes."""
         if sum(len(known.confirmed) + 1 for known in self._known.values()) > self._most:
             self._known.clear()

@@ -1,12 +1,14 @@
-"""One row of a synced container: bring what it says to the other cluster, unless that has it already.
+"""Syncs one row of a container to the remote cluster, unless that cluster already has it.
 
-What is sent is the object of this moment, the newest that any replica has, with its own timestamp; a copy older than
-the row (the newer one lies on a node that is away) is not sent. Manifests and links travel as such: the other cluster
-needs what they lead to as well. A link that object versioning made travels as the object it stands for, and so does an
-object whose parts S3 uploaded: they lie where no other cluster would look for them.
+The object that is sent is the newest version that any replica has now, with its own timestamp. A copy that is older
+than the row is not sent, because the newer one is on a node that is down. Manifests and symlinks are sent as such, so
+the remote cluster also needs their segments and targets. A link that object versioning created is sent as the version
+that it points to, and an S3 multipart object is sent with its content, because another cluster would not look in the
+hidden containers that hold their data.
 
-A 404 here is believed only when it says how new it is: deleted or expired since, which is a row of its own or needs
-none. Absence without a reason leaves the row to be tried again. See doc/formats/servers.md and doc/formats/objects.md.
+A local 404 is trusted only if its timestamp shows that the object was deleted or has expired since. A deletion has its
+own row, and an expiry needs none. After any other 404 the row is retried. See doc/formats/servers.md and
+doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -34,13 +36,13 @@ _PUT_MANIFEST = "?multipart-manifest=put"
 _FLAG = "x-static-large-object"
 _LINK = "x-symlink-target"
 _STILL_ENCRYPTED = ("x-object-sysmeta-crypto-", "x-object-transient-sysmeta-crypto-")
-_ENCRYPTED = "it is encrypted: internal_client_conf_path must name a pipeline with the keymaster and encryption"
+_ENCRYPTED = "the object is encrypted: internal_client_conf_path must name a pipeline with keymaster and encryption"
 _NOT_SENT = OF_AN_ANSWER | {_FLAG}
 _NOT_SENT_PREFIXES = ("x-backend-", "x-object-sysmeta-", "x-object-transient-sysmeta-", "x-container-", "x-account-")
 
 
 class RowSync:
-    """Syncs rows of one container. client: the pipeline that reads objects here."""
+    """Syncs the rows of one container. `client` is the pipeline that reads local objects."""
 
     def __init__(self, client: InternalClient, peer: Peer, target: Target, info: ContainerInfo) -> None:
         self._client = client
@@ -50,7 +52,7 @@ class RowSync:
         self._root = f"/v1/{info.account}/{info.container}/"
 
     def bring(self, row: SyncRow) -> Said:
-        """Raises only bugs."""
+        """Syncs one row. Failures are returned, so an exception indicates a bug."""
         try:
             times = decode(row.created_at)
         except InvalidTimestamp as error:
@@ -58,15 +60,15 @@ class RowSync:
         at = _without_offset(max(times))
         if row.is_deleted:
             return self._peer.delete(self._target, row.name, at)
-        there = self._peer.newest(self._target, row.name, at)
-        if isinstance(there, Said):
-            return there
-        if there >= at:
+        remote = self._peer.newest(self._target, row.name, at)
+        if isinstance(remote, Said):
+            return remote
+        if remote >= at:
             return KNOWN
         try:
             return self._send(row, at)
         except (DomainError, PeerError) as error:
-            return Said(Verdict.FAILED, f"cannot be read here: {error}")
+            return Said(Verdict.FAILED, f"the local object cannot be read: {error}")
 
     def _send(self, row: SyncRow, at: Timestamp) -> Said:
         path = self._root + row.name
@@ -74,17 +76,17 @@ class RowSync:
         try:
             newest = _newest(source.headers)
             if source.status == HTTPStatus.NOT_FOUND and newest is not None and newest >= at:
-                return KNOWN  # Deleted or expired since.
+                return KNOWN  # The object was deleted or has expired since.
             if source.is_success and (newest is None or newest < at):
-                return Said(Verdict.FAILED, "only an older copy can be read here")
+                return Said(Verdict.FAILED, "only an older copy is available locally")
             version = _version_name(source.headers)
             if source.is_success and version is not None:
                 source.close()
-                # By its own name, which stands for this one content: the link may have changed meanwhile.
+                # The version is read by its own name, because the link may have changed meanwhile.
                 path = f"/v1/{self._account}/{version}"
                 source = self._open(path)
             if not source.is_success or newest is None:
-                return Said(Verdict.FAILED, f"GET here was answered with {source.status}")
+                return Said(Verdict.FAILED, f"the local GET returned {source.status}")
             if any(name.startswith(_STILL_ENCRYPTED) for name in source.headers):
                 return Said(Verdict.FAILED, _ENCRYPTED)
             is_manifest = source.headers.get(_FLAG, "").lower() == "true"
@@ -92,10 +94,11 @@ class RowSync:
                 source.close()
                 source = self._client.request("GET", path, headers={"X-Newest": "true"})
                 if not source.is_success or _newest(source.headers) != newest:
-                    return Said(Verdict.FAILED, f"GET of its parts was answered with {source.status}")
+                    return Said(Verdict.FAILED, f"the GET of the object's parts returned {source.status}")
                 return self._put(row.name, newest, source, {"etag"})
             if is_manifest:
-                # Its ETag here is that of the text, there it would have to be that of what the segments make.
+                # The local ETag is that of the manifest's text, but the remote cluster would expect that of the
+                # segments.
                 return self._put(row.name, newest, source, {"etag"}, _PUT_MANIFEST)
             return self._put(row.name, newest, source)
         finally:
@@ -104,11 +107,11 @@ class RowSync:
     def _put(
         self, name: str, at: Timestamp, source: SubResponse, unsent: Set[str] = frozenset(), query: str = ""
     ) -> Said:
-        """unsent: headers of the source that do not hold there."""
+        """Uploads a local response. `unsent` names further headers that do not apply in the remote cluster."""
         headers = source.headers
         length = headers.get("content-length", "")
         if not (length.isascii() and length.isdigit()):
-            return Said(Verdict.FAILED, "GET here told no length")
+            return Said(Verdict.FAILED, "the local GET returned no Content-Length")
         sent = {name: value for name, value in headers.items() if _is_sent(name) and name not in unsent}
         return self._peer.put(self._target, name, at, sent, source.body, int(length), query)
 
@@ -117,7 +120,7 @@ class RowSync:
 
 
 def _newest(headers: Mapping[str, str]) -> Timestamp | None:
-    """Of the object or of its absence; without an offset, which clients' requests do not carry."""
+    """Returns the timestamp of an object or its tombstone, without the offset, which client requests do not carry."""
     try:
         return _without_offset(Timestamp.parse(headers.get(CHANGED) or headers.get("x-timestamp", "")))
     except InvalidTimestamp:
@@ -129,7 +132,7 @@ def _without_offset(at: Timestamp) -> Timestamp:
 
 
 def _version_name(headers: Mapping[str, str]) -> str | None:
-    """container/object of the version that a link of object versioning leads to; None for anything else."""
+    """Returns container/object of the version that a versioning link points to, or None for any other object."""
     target = unquote(headers.get(_LINK, ""), errors="surrogateescape")
     return target if target.startswith(RESERVED) else None
 

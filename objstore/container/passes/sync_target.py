@@ -1,10 +1,10 @@
-"""Where a container is synced to, and how requests there say who asks. Pure.
+"""The destination of a synced container, and the authentication of requests to it. Pure.
 
     //realm/cluster/account/container     signed with the realm's first key: X-Container-Sync-Auth (core/sync_realms.py)
     http[s]://host/v1/account/container   the container's key itself, X-Container-Sync-Key, as Swift did before realms;
-                                          only to hosts that the operator allows
+                                          only for hosts that the operator allows
 
-The path that is signed is the one of the request line, percent-encoded. See doc/formats/servers.md.
+The signature covers the percent-encoded path of the request line. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -19,7 +19,12 @@ from objstore.core.sync_realms import Realm, Realms, SignedMessage, signature
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """root: scheme and host of the other cluster. path: of the container, percent-encoded. realm: None for a URL."""
+    """A container in a remote cluster.
+
+    root: The scheme and host of the cluster.
+    path: The percent-encoded path of the container.
+    realm: None if the target was given as a URL.
+    """
 
     root: str
     path: str
@@ -28,7 +33,7 @@ class Target:
 
     @classmethod
     def of(cls, target: str, user_key: str, realms: Realms, allowed_hosts: Collection[str]) -> Target:
-        """Of the container's headers. Raises BadRequest when the target is not, or no more, one that may be used."""
+        """Parses a container's sync headers. Raises BadRequest if the target is not currently allowed."""
         parts = urlsplit(realms.address(target, allowed_hosts))
         is_by_realm = target.strip().startswith("//")
         realm = realms.of(target.strip()[2:].partition("/")[0]) if is_by_realm else None
@@ -43,7 +48,11 @@ class Target:
         return f"{self.path}/{quoted(name)}"
 
     def credentials(self, method: str, path: str, timestamp: str, nonce: str) -> list[tuple[str, str]]:
-        """Headers of one request. path: of object_path(). nonce: hex that is never used again."""
+        """Returns the authentication headers of one request.
+
+        path: The result of object_path().
+        nonce: A hex string that is never used again.
+        """
         headers = [("X-Timestamp", timestamp)]
         key = wsgi_of(self.user_key)
         if self.realm is None:

@@ -1,17 +1,17 @@
-"""container-updater: finds containers whose account does not know their counts, and reports them.
+"""The container-updater, which finds containers whose counts their account lacks, and reports them.
 
-The container server reports changes itself within seconds (container/reports.py); this pass finds what that missed:
-a process that ended, an account server that was away. A job is one database that has changed since it was last found
-in order. The report goes to all primaries of the account, and the database notes it when all have acknowledged. An
-account of which most replicas did not is left alone for a while.
+The container server reports changes within seconds (container/reporter.py). This pass finds the reports that were lost
+because a process exited or an account server was down. A job is one database that has changed since it was last found
+to be up to date. The report goes to all primaries of the account, and the database records it when all have
+acknowledged. If no majority acknowledges, the account is skipped for a while.
 
-What all have acknowledged is reported again at growing intervals, by the first of the container's primaries more often
-than by the others: a replicator that was just bringing one account server the counts of another may have put older ones
-there after the report, which nobody can tell from newer ones, and which the replicas then agree on.
+An acknowledged report is repeated at growing intervals, more often by the container's first primary than by the others.
+The reason is that an account replicator may overwrite a fresh report with another replica's older counts. Older counts
+cannot be told from newer ones, so the account's replicas would converge on them.
 
-A database on a handoff is not reported: it may be behind, and is gone before it could correct itself, while the
-primaries believe that the account knows their counts. They report once the replicator has brought it home.
-See doc/formats/databases.md and doc/formats/servers.md.
+A database on a handoff is not reported. It may be stale, and it would be removed before it could correct its report,
+while the primaries assume that the account has their counts. The primaries report once the replicator has pushed the
+database to them. See doc/formats/databases.md and doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -61,15 +61,21 @@ from objstore.wire.container_change import ABANDONED_S
 
 _log = logging.getLogger("objstore.container-updater")
 AGAIN_PER_PASS = 10
-"""Of what should be known, so many are reported again in a pass: after ten thousand containers were made in an hour,
-all of them fall due in the next ones, and nobody is in a hurry."""
-_SETTLED = "container_updater_settled"
-"""In recon: when the last pass began that left nothing to do."""
+"""The number of acknowledged reports that one pass repeats.
+
+If ten thousand containers were created in an hour, all of them become due in the next hours, and none is urgent.
+"""
+_CLEAN_PASS_KEY = "container_updater_settled"
+"""The recon key for the start time of the last pass that left no work undone."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReportContainer(Job):
-    """before: how the database stood when it was found. is_again: it is reported though it should be known."""
+    """A job that reports one container.
+
+    before: The signature of the database's files when the job was created.
+    is_again: The container is reported although the account has acknowledged its counts.
+    """
 
     location: Location
     before: Look
@@ -86,10 +92,15 @@ UpdateJob = ReportContainer | CannotRead
 
 @dataclass(slots=True)
 class ContainerUpdater:
-    """ring: gives the account ring of this moment. suppression_s: how long an account that does not acknowledge is left
-    alone. is_handoff(device, partition): whether its containers belong on other devices. rank(device, partition): its
-    place among the partition's primaries. is_strong: whether consistency is. shards: reports the counts of a shard to
-    its root as well."""
+    """The Pass of the container-updater.
+
+    ring: Returns the current account ring.
+    suppression_s: How long an account that does not acknowledge is skipped.
+    is_handoff(device, partition): Returns whether the drive is a handoff for the partition.
+    rank(device, partition): Returns the drive's index among the partition's primaries.
+    is_strong: The cluster has strong consistency.
+    shards: Also reports the counts of a shard to its root.
+    """
 
     devices: Devices
     databases: Databases
@@ -105,13 +116,13 @@ class ContainerUpdater:
     is_strong: bool = False
     shards: ShardUpkeep | None = None
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
-    _again_left: int = field(default=0, init=False)
+    _repeats_left: int = field(default=0, init=False)
 
-    # Finding
+    # Finding jobs
 
     def jobs(self, scope: Scope) -> Iterator[UpdateJob]:
         self._forget_suppressed()
-        self._again_left = AGAIN_PER_PASS
+        self._repeats_left = AGAIN_PER_PASS
         found: set[str] = set()
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
         yield from interleaved(self._jobs_of(name, scope, found) for name in names)
@@ -123,10 +134,10 @@ class ContainerUpdater:
             path = self.devices.path(device)
             partitions = [each for each in on_disk.partitions(path, CONTAINERS) if scope.has_partition(each)]
             now_s = self.clock.now().seconds
-            stamps = on_disk.stamps(path, CONTAINERS, partitions, now_s)
-            for partition, stamp in zip(partitions, stamps, strict=True):
+            tokens = on_disk.stamps(path, CONTAINERS, partitions, now_s)
+            for partition, token in zip(partitions, tokens, strict=True):
                 place = f"{path}/{CONTAINERS}/{partition}"
-                known = self.seen.quiet(place, stamp, now_s)
+                known = self.seen.quiet(place, token, now_s)
                 if known is not None:
                     found.update(known)
                 elif not self.is_handoff(device, partition):
@@ -135,12 +146,12 @@ class ContainerUpdater:
                     jobs = [job for location in locations if (job := self._job_of(device, location)) is not None]
                     yield from jobs
                     if not jobs:
-                        self.seen.note_quiet(place, stamp, now_s, tuple(each.directory for each in locations))
+                        self.seen.note_quiet(place, token, now_s, tuple(each.directory for each in locations))
         except (OSError, DeviceUnavailable) as error:
             yield CannotRead(f"{device}/{CONTAINERS}", device, str(error))
 
     def _job_of(self, device: str, location: Location) -> ReportContainer | None:
-        """None when there is no database, or nothing to look for in it."""
+        """Returns the job for a database, or None if there is no database or no reason to open it."""
         before = look(location)
         if before is None:
             return None
@@ -148,16 +159,16 @@ class ContainerUpdater:
             self._remember(device, location, before, self.clock.now().seconds)
         is_again = self.seen.is_unchanged(location, before)
         if is_again:
-            if self._again_left <= 0 or not self.seen.is_due(location, self.clock.now().seconds):
+            if self._repeats_left <= 0 or not self.seen.is_due(location, self.clock.now().seconds):
                 return None
-            self._again_left -= 1
+            self._repeats_left -= 1
         return ReportContainer(f"{device}/{location.partition}/{location.hash}", device, location, before, is_again)
 
-    # Doing
+    # Running jobs
 
     def run(self, job: UpdateJob) -> Counts:
         if isinstance(job, CannotRead):
-            _log.error("device=%s error=%r: its containers cannot be read", job.device, job.reason)
+            _log.error("device=%s error=%r: the drive's containers cannot be read", job.device, job.reason)
             return {FAILURES: 1}
         now_s = self.clock.now().seconds
         try:
@@ -169,15 +180,18 @@ class ContainerUpdater:
             return {FAILURES: 1}
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
-        is_whole = report.is_complete and not report.counts.get("suppressed")
-        return {"container_updater_sweep": report.elapsed_s, **({_SETTLED: report.started_s} if is_whole else {})}
+        is_clean = report.is_complete and not report.counts.get("suppressed")
+        return {
+            "container_updater_sweep": report.elapsed_s,
+            **({_CLEAN_PASS_KEY: report.started_s} if is_clean else {}),
+        }
 
     def _update(self, job: ReportContainer, now_s: float) -> Counts:
         broker = ContainerBroker(Database(self.databases, job.location))
         info = broker.info()
         if self.secrets.hash_path(info.account, info.container) != job.location.hash:
-            # Reporting it would overwrite what another container's account knows.
-            _log.error("container=%s name=%r: does not belong where it lies", job.key, info.path)
+            # A report would overwrite the account's row for another container.
+            _log.error("container=%s name=%r: the database's path does not match its name", job.key, info.path)
             return {FAILURES: 1}
         if not needs_report(info) and not job.is_again:
             self._remember(job.device, job.location, job.before, now_s)
@@ -189,7 +203,7 @@ class ContainerUpdater:
         successes, replicas = self._report(info)
         is_root_updated = self.shards is None or self.shards.report_counts(broker, info)
         if not needs_report(info):
-            # Whoever was away, or has no such account any more, was sent it once.
+            # A repeated report is sent only once, even if a replica was down or no longer has the account.
             self._remember(job.device, job.location, job.before, now_s)
             return {"asked": 1, "again": 1}
         if not (is_root_updated and is_acknowledged_by_all(successes, replicas)):
@@ -205,7 +219,7 @@ class ContainerUpdater:
         self.seen.remember(location, before, now_s, self.rank(device, int(location.partition)))
 
     def _report(self, info: ContainerInfo) -> tuple[int, int]:
-        """(replicas of the account that acknowledged, all of them)."""
+        """Sends the report. Returns the number of account replicas that acknowledged it, and the number of all."""
         ring = self.ring()
         partition = ring.partition(self.secrets.digest(info.account))
         nodes = ring.primaries(partition)
@@ -240,7 +254,7 @@ def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUp
         AccountRows(calls),
         surroundings.clock,
         settings.account_suppression_time,
-        seen=Seen(again_s=settings.tell_again_after, settled_s=_settled_s(settings.recon_directory)),
+        seen=Seen(again_s=settings.tell_again_after, settled_s=_last_clean_pass_s(settings.recon_directory)),
         is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
         rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),
         is_strong=cluster.is_strong,
@@ -249,14 +263,14 @@ def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUp
 
 
 def _is_abandoned(location: Location, now_s: float) -> bool:
-    """Whether a database has been left alone for so long that nothing will be taken back from it."""
+    """Returns whether a database has been unchanged for so long that none of its rows will be rolled back."""
     found = look(location)
     return found is not None and abs(now_s - found.newest_ns / 1e9) >= ABANDONED_S
 
 
-def _settled_s(recon_directory: Path) -> float:
-    """When the last pass began that left nothing to do, also of a process before this one; 0.0 for never."""
+def _last_clean_pass_s(recon_directory: Path) -> float:
+    """Returns the start time of the last pass that left no work undone, also in an earlier process, or 0.0."""
     try:
-        return float(recon.read(recon.recon_file(recon_directory, KIND.server)).get(_SETTLED, 0.0))
+        return float(recon.read(recon.recon_file(recon_directory, KIND.server)).get(_CLEAN_PASS_KEY, 0.0))
     except (OSError, TypeError, ValueError):
         return 0.0

@@ -377,7 +377,10 @@ def test_a_corrupt_builder_is_one_clear_error(tool, data, command):
 
 SENT = {
     "damaged": (lambda ring: ring.path.read_bytes().replace(b"part_power", b"part\xffpower"), "UnicodeDecodeError"),
-    "a ring": (lambda ring: ring.ring.read_bytes(), "is compressed, as rings are: expected the builder, which is not"),
+    "a ring": (
+        lambda ring: ring.ring.read_bytes(),
+        "is compressed like a ring file: expected a builder file, which is not compressed",
+    ),
 }
 
 

@@ -54,7 +54,7 @@ def test_limits_come_from_swift_constraints(tmp_path):
     [
         ("[swift-hash]\n", "swift_hash_path_suffix"),
         (SECRETS + "[storage-policy:1]\nname = gold\ndefault = yes\n", "index 0 must be defined"),
-        (SECRETS + "[storage-policy:0]\nname = a\n[storage-policy:1]\nname = b\n", "0 storage policies say default"),
+        (SECRETS + "[storage-policy:0]\nname = a\n[storage-policy:1]\nname = b\n", "0 storage policies have default"),
         (SECRETS + "[storage-policy:0]\nname = a_b\n", "letters, digits and dashes"),
         (SECRETS + "[storage-policy:x]\nname = a\n", "N a whole number"),
         (SECRETS + "[storage-policy:0]\nname = a\ndeprecate = no\n", "did you mean 'deprecated'?"),

@@ -95,12 +95,12 @@ def test_server_that_refuses_is_asked_again_at_once_and_complained_of_once(tmp_p
     for _ in range(3):
         call(app, "PUT", PATH, PUT)
     assert accounts.ports == [1, 2, 3] * 3
-    assert caplog.text.count("left for later") == 1
+    assert caplog.text.count("updates are deferred") == 1
     accounts.answers.clear()
     call(app, "PUT", PATH, PUT)
     accounts.answers[2] = answer
     call(app, "PUT", PATH, PUT)
-    assert caplog.text.count("left for later") == 2
+    assert caplog.text.count("updates are deferred") == 2
 
 
 def test_all_are_told_at_the_same_time(tmp_path):

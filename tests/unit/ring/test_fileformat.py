@@ -186,7 +186,7 @@ BAD_PLAINTEXTS = {
     "next_part_power too large": (plaintext_v1(HEADER | {"next_part_power": 99}, TABLE), "next_part_power is 99"),
     "devices no list": (plaintext_v1(HEADER | {"devs": {}}, TABLE), "the list of devices is not a list"),
     "device no object": (plaintext_v1(HEADER | {"devs": [3]}, TABLE), "device 0 is 3"),
-    "device id not its place": (plaintext_v1(HEADER | {"devs": [{**HEADER["devs"][0], "id": 1}]}), "says its id is 1"),
+    "device id not its place": (plaintext_v1(HEADER | {"devs": [{**HEADER["devs"][0], "id": 1}]}), "has the id 1"),
     "device without ip": (plaintext_v1(HEADER | {"devs": [{"id": 0}]}, TABLE), "device 0 has ip None"),
     "device port text": (plaintext_v1(HEADER | {"devs": [{**HEADER["devs"][0], "port": "80"}]}), "has port '80'"),
     "device weight nan": (plaintext_v1(HEADER | {"devs": [{**HEADER["devs"][0], "weight": float("nan")}]}), "weight"),
@@ -197,7 +197,7 @@ BAD_PLAINTEXTS = {
     "table too long": (plaintext_v1(HEADER, TABLE + b"\0"), "has more bytes than its header announces"),
     "id without device": (
         plaintext_v1(HEADER, TABLE[:-2] + b"\1\0"),
-        "partition 3, replica 1 is on device 1, of which",
+        "partition 3, replica 1 is on device 1, which does not exist",
     ),
     "id of a removed device": (plaintext_v1(HEADER | {"devs": [None]}, TABLE), "partition 0, replica 0 is on device 0"),
     "unassigned": (plaintext_v1(HEADER, b"\xff" * 16), "not assigned yet"),

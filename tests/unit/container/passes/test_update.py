@@ -220,13 +220,13 @@ def test_recon_knows_when_the_last_pass_began_that_left_nothing_to_do(tmp_path, 
     for pause_s in (0, 1):  # It fails, and the account is left alone.
         clock.advance(pause_s)
         runner.run_once()
-        assert update._settled_s(cache) == 0.0
+        assert update._last_clean_pass_s(cache) == 0.0
     accounts.statuses.clear()
     clock.advance(100)
     runner.run_once()
-    assert update._settled_s(cache) == clock.seconds
+    assert update._last_clean_pass_s(cache) == clock.seconds
     (cache / "container.recon").write_text('{"container_updater_settled": []}')
-    assert update._settled_s(cache) == 0.0
+    assert update._last_clean_pass_s(cache) == 0.0
 
 
 def test_an_account_that_is_gone_is_no_failure_when_it_is_told_again(tmp_path, clock):
