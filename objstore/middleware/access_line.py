@@ -1,7 +1,8 @@
-"""One line of the access log: the template of log_msg_template, its fields, and what may be shown of secrets.
+"""The access log line: the log_msg_template format, its fields, and the redaction of secrets.
 
-Every field is percent-quoted, so that none can hold a blank or a line end and forge a line; an absent one is `-`.
-`{field.anonymized}` is a salted hash of it; times also have .datetime, .iso8601, .asctime, .s, .ms, .us and .ns.
+Every field is percent-encoded, so that no value can forge a line with a space or a newline. An absent field is `-`.
+`{field.anonymized}` is a salted hash of the field. Times also have the forms .datetime, .iso8601, .asctime, .s, .ms,
+.us and .ns.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ DEFAULT_TEMPLATE = (
     "{log_info} {start_time} {end_time} {policy_index}"
 )
 LOG_INFO = "objstore.log_info"
-"""list of text: what filters want to say in the access log."""
+"""The environ key of a list of strings that filters want to add to the access log line."""
 
 _ABSENT = "-"
 _SAFE = "/%:,;=?&+@!$'()*~[]"
 _NEED_NO_QUOTES = re.compile(rf"[A-Za-z0-9_.\n{re.escape(_SAFE)}-]*\Z").match
-"""Whether quoting would change nothing in any of several texts, joined by line ends."""
+"""Matches newline-joined texts if none of them needs quoting."""
 _PARAMETER = re.compile(r"(?<=[?&])([^=&?]+)=([^&]*)")
 _SECRET_PARAMETERS = frozenset(
     {"temp_url_sig", "signature", "x-amz-signature", "x-amz-security-token", "awsaccesskeyid", "swiftinfo_sig"}
@@ -45,13 +46,13 @@ _SECRET_HEADERS = frozenset(
 _KEY_HEADERS = frozenset({"x-auth-key", "x-storage-pass", "x-container-sync-key", "x-amz-security-token"})
 _KEYS_BEGIN = ("x-account-meta-temp-url-key", "x-container-meta-temp-url-key")
 _URL_HEADERS = frozenset({"referer"})
-"""A page that was reached by a signed link tells the whole of it to what it refers to."""
+"""A page that was opened through a signed URL sends that whole URL as the referrer of its links."""
 _SCALES = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 
 
 @dataclass(slots=True)
 class Exchange:
-    """What is known of a request when its line is written. headers: of the response, as the application gave them."""
+    """The data of a finished request. `headers` are the response headers as the application returned them."""
 
     environ: Environ
     method: str
@@ -63,7 +64,11 @@ class Exchange:
 
 @dataclass(frozen=True, slots=True)
 class Disclosure:
-    """How much a line may show. token_characters: of a secret's beginning. anonymizer: hashlib name, upper case."""
+    """The limits on what a log line may reveal.
+
+    token_characters: The number of leading characters of a secret that are shown.
+    anonymizer: The upper-case name of a hashlib algorithm.
+    """
 
     token_characters: int = 16
     anonymizer: str = "MD5"
@@ -73,7 +78,7 @@ class Disclosure:
 
     def shortened(self, secret: str) -> str:
         if len(secret) <= self.token_characters:
-            # A secret shorter than what may be shown would be shown whole.
+            # The prefix of a secret this short would be the whole secret.
             return "..." if secret else ""
         return secret[: self.token_characters] + "..."
 
@@ -85,11 +90,11 @@ class Disclosure:
 
 
 Field = Callable[[Exchange, Disclosure], "str | None"]
-"""What stands in a line; of a raw field before it is quoted."""
+"""Returns the text of a field. The text of a raw field is not yet quoted."""
 
 
 class LineTemplate:
-    """A template compiled once. Raises ValueError for an unknown field or form of one."""
+    """A compiled template. The constructor raises ValueError for an unknown field or form."""
 
     def __init__(self, template: str, disclosure: Disclosure) -> None:
         form: list[str] = []
@@ -110,7 +115,7 @@ class LineTemplate:
                 self._are_raw.append(is_raw)
         self._format = "".join(form)
         self._disclosure = disclosure
-        # What only looks into the environ is looked up by one call for all; a permutation restores the order.
+        # Fields that only read the environ are fetched in one call. A permutation then restores the order.
         self._keys = [key for _, key in keys]
         self._fields = [field for _, field in fields]
         places = [place for place, _ in (*keys, *fields)]
@@ -120,7 +125,7 @@ class LineTemplate:
         disclosure = self._disclosure
         found = [*map(exchange.environ.get, self._keys), *[field(exchange, disclosure) for field in self._fields]]
         texts = [found[place] or _ABSENT for place in self._order]
-        # One look at all of them: most lines need no quotes anywhere.
+        # Check all fields at once, because most lines need no quoting.
         joined = "\n".join(texts)
         if _NEED_NO_QUOTES(joined) is None or joined.count("\n") >= len(texts):
             texts = [_quoted(text) if raw else text for text, raw in zip(texts, self._are_raw, strict=True)]
@@ -128,12 +133,13 @@ class LineTemplate:
 
 
 def _quoted(text: str) -> str:
-    """A WSGI string that cannot break out of its place in a line."""
+    """Quotes a WSGI string so that it cannot break out of its field."""
     return quote(text, safe=_SAFE, encoding="latin-1", errors="replace")
 
 
 def without_secrets(target: str, disclosure: Disclosure) -> str:
-    """A request target, or a whole URL, whose signatures and keys are cut short, however their names are quoted."""
+    """Shortens the signatures and keys in a request target or URL, even if their parameter names are
+    percent-encoded."""
     if "?" not in target:
         return target
 
@@ -146,7 +152,7 @@ def without_secrets(target: str, disclosure: Disclosure) -> str:
 
 
 def _field(name: str) -> tuple[Field, bool]:
-    """(the field, whether its text is raw: from outside, to be quoted)."""
+    """Returns (field, is_raw). The text of a raw field is untrusted and must be quoted."""
     base, _, form = name.partition(".")
     if base in _TIMES:
         return _time_field(_TIMES[base], form, name), False
@@ -177,7 +183,7 @@ def _time_field(seconds_of: Callable[[Exchange], float], form: str, name: str) -
 
 @lru_cache(maxsize=4)
 def _calendar(pattern: str, seconds: int) -> str:
-    """Made once a second, not once a request."""
+    """Formats a time. The cache makes this run once per second instead of once per request."""
     return quote(time.strftime(pattern, time.gmtime(seconds)), safe="/:-")
 
 
@@ -186,7 +192,7 @@ def _header(key: str) -> Field:
 
 
 def _remote_addr(exchange: Exchange, _: Disclosure) -> str | None:
-    """The peer of the connection. It differs from client_ip behind a trusted gateway."""
+    """Returns the peer of the connection, which differs from client_ip behind a trusted gateway."""
     address: str | None = exchange.environ.get(GATEWAY_ADDRESS) or exchange.environ.get("REMOTE_ADDR")
     return address
 
@@ -224,7 +230,7 @@ def _policy_index(exchange: Exchange, _: Disclosure) -> str | None:
 
 
 def policy_index_of(exchange: Exchange) -> str | None:
-    """The storage policy of an answer, else the one its request named; as text from outside."""
+    """Returns the storage policy index of the response, or else of the request, as untrusted text."""
     for name, value in exchange.headers:
         if len(name) == len(POLICY_INDEX) and name.lower() == POLICY_INDEX:
             return value
@@ -257,7 +263,7 @@ _ENVIRON_FIELDS: Mapping[str, str] = {
     "source": SOURCE,
     "domain": "HTTP_HOST",
 }
-"""Raw fields that stand in the environ as they are, by their keys."""
+"""The raw fields that are read directly from the environ, with their keys."""
 
 _RAW_FIELDS: Mapping[str, Field] = {
     **{name: _header(key) for name, key in _ENVIRON_FIELDS.items()},

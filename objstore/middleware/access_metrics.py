@@ -1,13 +1,14 @@
-"""What proxy-logging tells StatsD of a request: a pure list of metrics.
-Source: https://docs.openstack.org/swift/latest/metrics/proxy_server.html
+"""The StatsD metrics that proxy-logging sends for a request. This module does no I/O.
 
-    proxy-server.<type>.<verb>.<status>.timing               milliseconds of the whole exchange
-    proxy-server.<type>.GET.<status>.first-byte.timing       milliseconds until the answer began
+    proxy-server.<type>.<verb>.<status>.timing               milliseconds for the whole request
+    proxy-server.<type>.GET.<status>.first-byte.timing       milliseconds until the response began
     proxy-server.<type>.<verb>.<status>.xfer                 bytes of both bodies
-    proxy-server.object.policy.<index>.<verb>.<status>.…     the same again, where a storage policy is known
+    proxy-server.object.policy.<index>.<verb>.<status>.…     the same metrics, if the storage policy is known
 
-type: account, container or object. A method that is not listed in the settings is BAD_METHOD, so that no client can
-make up names.
+<type> is account, container or object. A method that the settings do not list is reported as BAD_METHOD, so that
+clients cannot create metric names.
+
+Source: https://docs.openstack.org/swift/latest/metrics/proxy_server.html
 """
 
 from __future__ import annotations
@@ -25,19 +26,22 @@ _POLICY_DIGITS = 4
 
 
 def metrics_of(exchange: Exchange, methods: Collection[str]) -> list[Metric]:
-    """Of a client's request that is over; [] for one that names no account. methods: those that have names."""
+    """Returns the metrics of a finished client request, or [] if it names no account.
+
+    methods: The methods that are reported by name.
+    """
     kind = _kind(exchange)
     if kind is None:
         return []
     verb = exchange.method if exchange.method in methods else BAD_METHOD
-    found = _of(f"proxy-server.{kind}", verb, exchange)
+    found = _metrics_under(f"proxy-server.{kind}", verb, exchange)
     policy = policy_index_of(exchange) if kind == "object" else None
     if policy is not None and policy.isascii() and policy.isdigit() and len(policy) <= _POLICY_DIGITS:
-        found += _of(f"proxy-server.object.policy.{policy}", verb, exchange)
+        found += _metrics_under(f"proxy-server.object.policy.{policy}", verb, exchange)
     return found
 
 
-def _of(base: str, verb: str, exchange: Exchange) -> list[Metric]:
+def _metrics_under(base: str, verb: str, exchange: Exchange) -> list[Metric]:
     outcome = exchange.outcome
     name = f"{base}.{verb}.{outcome.status if outcome.is_complete else CLIENT_CLOSED_REQUEST:d}"
     found = [timed(f"{name}.timing", outcome.elapsed_s)]

@@ -1,12 +1,14 @@
-"""account_quotas: an account takes no more than the operator sold it; whoever is over may still delete.
+"""The account_quotas filter, which refuses writes beyond an account's quota. Deletes are always allowed.
 
-    X-Account-Quota-Bytes                   (also X-Account-Meta-Quota-Bytes, under which it is kept)
-    X-Account-Quota-Count                   objects
-    X-Account-Quota-Bytes-Policy-<name>     and -Count-Policy-<name>: of one storage policy
+    X-Account-Quota-Bytes                   (also X-Account-Meta-Quota-Bytes, under which it is stored)
+    X-Account-Quota-Count                   the number of objects
+    X-Account-Quota-Bytes-Policy-<name>     and -Count-Policy-<name>: the quotas of one storage policy
 
-Only reseller administrators set or remove them; they are shown to everybody who may read the account, and do not bind
-reseller administrators. Totals are those of the account servers and may lag behind; versions are among them. An object
-that is replaced makes room for the new one, unless it is kept as a version.
+Only reseller administrators can set or remove quotas, and quotas do not apply to them. Any user who may read the
+account can see its quotas.
+
+Usage comes from the account servers, may lag behind, and includes versions. Overwriting an object frees its size,
+unless the old object is kept as a version.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ class AccountQuotas:
         self._app = app
         self._policies = policies
         self._stored = dict(_names(policies))
-        """Lower-case header that sets or shows a quota -> header under which the account keeps it."""
+        """Maps each lower-case client header of a quota to the header under which the account stores it."""
         self._shown = {stored: shown for shown, stored in self._stored.items()}
         self._setting = {environ_key(name): environ_key(stored) for name, stored in self._stored.items()}
         kept = {key: key for key in self._setting.values()}
@@ -56,17 +58,18 @@ class AccountQuotas:
         if path is None or path.account is None:
             return self._app(environ, start_response)
         if path.container is None:
-            refused = self._take(environ)
+            refused = self._convert_headers(environ)
             body = (refused or self._app)(environ, start_response if refused else self._showing(start_response))
             return body
-        refused = self._over(environ, path) if environ["REQUEST_METHOD"] in ("PUT", "POST") else None
+        refused = self._quota_refusal(environ, path) if environ["REQUEST_METHOD"] in ("PUT", "POST") else None
         body = (refused or self._app)(environ, start_response)
         return body
 
-    # Setting and showing
+    # Setting and showing quotas
 
-    def _take(self, environ: Environ) -> Response | None:
-        """Move what the client sets to where it is kept, or say why it may not."""
+    def _convert_headers(self, environ: Environ) -> Response | None:
+        """Renames the client's quota headers to their stored form. Returns an error response if they are not
+        allowed."""
         found = [key for key in environ if key in self._setting or key in self._removing]
         meta = "HTTP_X_ACCOUNT_META_QUOTA_BYTES"
         if meta in environ:
@@ -94,9 +97,9 @@ class AccountQuotas:
 
         return start
 
-    # Keeping
+    # Enforcing quotas
 
-    def _over(self, environ: Environ, path: ClientPath) -> Response | None:
+    def _quota_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
         if environ.get(RESELLER):
             return None
         infos = environ[INFO]
@@ -105,25 +108,27 @@ class AccountQuotas:
             return None
         account = infos.account(environ, path.account, fresh=True)
         if path.obj is None:
-            room = self._room(account, None)
-            return None if room.takes(Usage()) else over_quota(Request(environ), None, room.refusal(Usage()))
+            quota = self._remaining(account, None)
+            return None if quota.takes(Usage()) else over_quota(Request(environ), None, quota.refusal(Usage()))
         container: ContainerInfo = infos.container(environ, path.account, path.container)
-        room = self._room(account, container)
+        quota = self._remaining(account, container)
         if environ["REQUEST_METHOD"] == "PUT":
-            return upload_refusal(self._app, environ, container, room)
-        return None if room.takes(Usage()) else over_quota(Request(environ), container.write_acl, room.refusal(Usage()))
+            return upload_refusal(self._app, environ, container, quota)
+        return (
+            None if quota.takes(Usage()) else over_quota(Request(environ), container.write_acl, quota.refusal(Usage()))
+        )
 
-    def _room(self, account: AccountInfo, container: ContainerInfo | None) -> Room:
-        """What the quotas of the account leave, and those of the container's storage policy in it."""
-        of_bytes = [(limit_of(account.meta, "quota-bytes"), account.bytes_used)]
-        of_count = [(limit_of(account.sysmeta, "quota-count"), account.object_count)]
+    def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> Room:
+        """Returns the remaining quota of the account, including its quota for the container's storage policy."""
+        byte_quotas = [(limit_of(account.meta, "quota-bytes"), account.bytes_used)]
+        count_quotas = [(limit_of(account.sysmeta, "quota-count"), account.object_count)]
         if container is not None and container.exists:
-            of_bytes.append(self._policy_quota(account, container.policy_index, "bytes"))
-            of_count.append(self._policy_quota(account, container.policy_index, "count"))
-        return Room(tuple(of_bytes), tuple(of_count), names=_NAMES)
+            byte_quotas.append(self._policy_quota(account, container.policy_index, "bytes"))
+            count_quotas.append(self._policy_quota(account, container.policy_index, "count"))
+        return Room(tuple(byte_quotas), tuple(count_quotas), names=_NAMES)
 
     def _policy_quota(self, account: AccountInfo, index: int, unit: str) -> tuple[int | None, int]:
-        """(limit, used) of a storage policy in the account."""
+        """Returns (limit, used) for a storage policy in the account."""
         policy = self._policies.by_index(index)
         if policy is None:
             return None, 0
@@ -137,7 +142,7 @@ def _has_quota(account: AccountInfo) -> bool:
 
 
 def _names(policies: Policies) -> Iterator[tuple[str, str]]:
-    """(header of clients, header under which it is kept), lower case."""
+    """Yields (client header, stored header) for each quota, in lower case."""
     yield "x-account-quota-bytes", "x-account-meta-quota-bytes"
     yield "x-account-quota-count", "x-account-sysmeta-quota-count"
     for policy in policies:

@@ -1,12 +1,14 @@
-"""The regular files of a tar archive, one after the other as it arrives; nothing is kept of those that are past.
+"""A streaming reader for the regular files of a tar archive. It retains nothing of the files that it has passed.
 
-A hostile archive costs what it weighs: records that describe a file (long names, attributes) are limited, and names
-that climb (`..`) are refused by whoever uses them. Attributes become headers of an object:
+The cost of a hostile archive is proportional to its size, because the records that describe a file (long names and
+attributes) are limited. The caller must reject names that contain `..`.
+
+Extended attributes become object headers:
 
     SCHILY.xattr.user.mime_type, LIBARCHIVE.xattr.user.mime_type       Content-Type
     SCHILY.xattr.user.meta.NAME, LIBARCHIVE.xattr.user.meta.NAME       X-Object-Meta-NAME
 
-Where both are there SCHILY's count. Source: pax(1).
+If both forms are present, SCHILY takes precedence. Source: pax(1).
 """
 
 from __future__ import annotations
@@ -22,15 +24,15 @@ from objstore.middleware.unpacked import Gunzip, Part, Readable, Unpacked, bunzi
 from objstore.runtime.turns import Turns
 
 FORMATS: Mapping[str, Callable[[], Part] | None] = {"tar": None, "tar.gz": Gunzip, "tar.bz2": bunzip}
-"""What unpacks each."""
+"""The decompressor factory of each format."""
 _DESCRIPTION_BYTES = 1 << 20
-"""Headers and records before the content of one file, all together."""
+"""The limit on the total size of the headers and records that precede the content of one file."""
 _RECORDS_MAX = 1024
-"""Of the pax headers of one file, and of the global ones of an archive."""
+"""The limit on the pax records that apply to one file, including the archive's global records."""
 _GLOBAL_BYTES_MAX = 64 << 10
-"""Of the global pax headers of an archive, which apply to every file that follows."""
+"""The limit on the size of an archive's global pax headers, which apply to every file that follows them."""
 _NAME_CHARACTERS_MAX = 8192
-"""Twice the longest path that Linux has."""
+"""Twice the maximum path length on Linux."""
 _DIGIT_STEPS_MAX = 4096**2
 _PAX_TYPES = (tarfile.XHDTYPE, tarfile.XGLTYPE, tarfile.SOLARIS_XHDTYPE)
 _EXTENSION_TYPES = (*_PAX_TYPES, tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK)
@@ -42,12 +44,16 @@ _TYPE, _META = "user.mime_type", "user.meta."
 
 
 class ArchiveError(Exception):
-    """The archive cannot be read (any further); the text says why."""
+    """The archive, or the rest of it, cannot be read. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A file. name: text, without a leading / or ./. size: bytes. Its content goes when the next member is drawn."""
+    """A regular file in an archive. Its content is only readable until the next member is requested.
+
+    name: The name as text, without a leading / or ./.
+    size: The size in bytes.
+    """
 
     name: str
     size: int
@@ -55,7 +61,7 @@ class Member:
     content: IO[bytes]
 
     def pieces(self, size: int) -> Iterator[bytes]:
-        """The content. Raises ArchiveError where the archive ends early."""
+        """Yields the content. Raises ArchiveError if the archive is truncated."""
         left = self.size
         while left:
             try:
@@ -115,7 +121,7 @@ class _Source:
 
 
 class _Header(tarfile.TarInfo):
-    """Has the archive check all headers of a member before tarfile parses the first of them.
+    """A TarInfo that has the archive check all headers of a member before tarfile parses the first of them.
 
     fromtarfile() is the only public method that every version of tarfile calls for each member. Recent versions call
     neither it nor frombuf() for the header that follows an extension header, so the check looks ahead.
@@ -129,10 +135,12 @@ class _Header(tarfile.TarInfo):
 
 
 def _record_count(data: bytes, size: int) -> int:
-    """The number of records in a pax header of `size` bytes. data: with its padding. Raises tarfile.ReadError.
+    """Returns the number of records in a pax header of `size` bytes. Raises tarfile.ReadError.
 
-    Before Python 3.11.10 and 3.12.6, tarfile takes quadratic time for records that overlap and for long runs of digits
-    (CVE-2024-6232), so it gets to see neither.
+    data: The header's data, including its padding.
+
+    Before Python 3.11.10 and 3.12.6, tarfile takes quadratic time on overlapping records and on long runs of digits
+    (CVE-2024-6232), so both are rejected here.
     """
     count = position = 0
     while position < size and data[position : position + 1] != b"\0" and count <= _RECORDS_MAX:
@@ -149,10 +157,11 @@ def _record_count(data: bytes, size: int) -> int:
 
 
 class _Archive(tarfile.TarFile):
-    """Reads every archive of a file that has several, as `cat a.tar b.tar` makes it.
+    """A TarFile that reads concatenated archives (`cat a.tar b.tar`) and limits the headers of each member.
 
-    Reads no endless descriptions. The limit is on what is read, not on the sizes that headers announce: where those can
-    be seen differs between versions of Python."""
+    The limit applies to the bytes that tarfile reads, not to the sizes that headers declare, because Python versions
+    differ in where those sizes are visible.
+    """
 
     tarinfo = _Header
 
@@ -197,7 +206,7 @@ class _Archive(tarfile.TarFile):
         self._record_count = len(self.pax_headers)
         try:
             while (info := super().next()) is None and self.offset < self._source.tell():
-                # It ended with a block of zeros. What follows is more of them, or an archive with headers of its own.
+                # The archive ended with a block of zeros. More zeros or another archive may follow.
                 self.offset = self._source.tell()
                 self.pax_headers = {}
                 self._record_count = self._global_bytes = 0
@@ -207,7 +216,10 @@ class _Archive(tarfile.TarFile):
 
 
 def members(source: Readable, format_: str) -> Iterator[Member]:
-    """The regular files, in order. format_: a key of FORMATS. Raises ArchiveError; what source raises comes out too."""
+    """Yields the regular files in order. `format_` is a key of FORMATS.
+
+    Raises ArchiveError. Exceptions from `source` that do not indicate a broken archive propagate unchanged.
+    """
     part = FORMATS[format_]
     unpacked = source if part is None else Unpacked(source, part)
     try:
@@ -220,16 +232,16 @@ def members(source: Readable, format_: str) -> Iterator[Member]:
             turns = Turns()
             while (info := archive.next()) is not None:
                 turns.give()
-                archive.members = []  # Or every header of the archive is kept.
+                archive.members = []  # tarfile would otherwise keep every header of the archive.
                 if info.isreg():
                     content = archive.extractfile(info)
                     assert content is not None
-                    yield Member(_plain(info.name), info.size, _headers(info.pax_headers), content)
+                    yield Member(_relative_name(info.name), info.size, _headers(info.pax_headers), content)
     except _BROKEN as error:
         raise ArchiveError(str(error) or type(error).__name__) from None
 
 
-def _plain(name: str) -> str:
+def _relative_name(name: str) -> str:
     if len(name) > _NAME_CHARACTERS_MAX:
         raise ArchiveError(f"the name of a file is longer than {_NAME_CHARACTERS_MAX} characters")
     while name.startswith(("/", "./")):
@@ -239,7 +251,7 @@ def _plain(name: str) -> str:
 
 def _headers(attributes: Mapping[str, str]) -> dict[str, str]:
     found = {}
-    # In this order: SCHILY's are written over LIBARCHIVE's.
+    # The sort order lets SCHILY attributes overwrite LIBARCHIVE attributes.
     for key, text in sorted(attributes.items()):
         tool, _, name = key.partition(".xattr.")
         if tool not in ("LIBARCHIVE", "SCHILY") or any(character in text for character in "\r\n\0"):

@@ -1,10 +1,12 @@
-"""backend_ratelimit: so many requests a second to a device, and of each method; what is beyond gets 529 at once.
+"""The backend_ratelimit filter, which limits the requests per second to each drive, in total and per method.
 
-Stands in the pipelines of storage servers. The proxy takes 529 for a node that is busy and asks another one, so a disk
-that a storm of requests has found keeps serving some of them well instead of all of them badly. Each worker counts for
-itself; a device that was quiet may be asked more for a moment, up to a buffer. The rates are read again from
-backend-ratelimit.conf (section [backend_ratelimit], same keys, beside swift.conf) while the server runs; without the
-file those of the filter's own section hold. See doc/formats/servers.md.
+The filter runs in the pipelines of storage servers and rejects excess requests immediately with 529. The proxy treats
+529 as a busy replica and tries another one, so an overloaded drive serves some requests well instead of all requests
+badly. Each worker counts separately. A drive that has been idle accepts a burst, up to a buffer.
+
+While the server runs, the rates are reloaded from backend-ratelimit.conf next to swift.conf (section
+[backend_ratelimit], with the same keys). Without that file, the filter's own section applies. See
+doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -29,13 +31,13 @@ SECTION = "backend_ratelimit"
 _METHODS = ("DELETE", "GET", "HEAD", "POST", "PUT", "REPLICATE", "UPDATE")
 _SUFFIX = "requests_per_device_per_second"
 _CLOCKS_MAX = 4096
-"""Devices times methods that are remembered: more than any machine has disks for."""
+"""The limit on tracked (drive, method) pairs. No node has enough drives to reach it."""
 _log = logging.getLogger("objstore.backend-ratelimit")
 
 
 @dataclass(frozen=True)
 class BackendRatelimitSettings(Settings):
-    """Requests beyond these rates, counted by each worker for itself, are answered with 529; 0 is no limit."""
+    """Requests beyond these rates are rejected with 529. Each worker counts separately, and 0 means no limit."""
 
     requests_per_device_per_second: float = setting("0", decimal(0), "Requests of all methods to a device.")
     delete_requests_per_device_per_second: float = setting("0", decimal(0), "DELETE requests to a device.")
@@ -54,13 +56,13 @@ class BackendRatelimitSettings(Settings):
     config_file_reload_interval: float = setting("60", decimal(0), "Seconds between two looks at that file.")
 
     def rates(self) -> dict[str, float]:
-        """Requests a second by method, '' for all methods together; only those that have a limit."""
+        """Returns the non-zero limits in requests per second, by method. The key '' is the limit for all methods."""
         named = {method: getattr(self, f"{method.lower()}_{_SUFFIX}") for method in _METHODS}
         return {method: rate for method, rate in {"": getattr(self, _SUFFIX), **named}.items() if rate}
 
 
 class Clocks:
-    """Which request comes too early: for each device and method the time at which the next one is due. Pure."""
+    """A pure rate limiter that tracks, for each drive and method, the time at which the next request is allowed."""
 
     def __init__(self, rates: dict[str, float], buffer_s: float) -> None:
         self._rates = rates
@@ -68,7 +70,7 @@ class Clocks:
         self._due_s: dict[tuple[str, str], float] = {}
 
     def admits(self, device: str, method: str, now_s: float) -> bool:
-        """Counts the request where it is admitted."""
+        """Returns whether a request is within the limits, and counts it if so."""
         keys = [(device, name) for name in ("", method) if name in self._rates]
         if any(self._due_s.get(key, now_s) > now_s for key in keys):
             return False
@@ -81,7 +83,7 @@ class Clocks:
 
 
 class BackendRatelimit:
-    """load: the settings of this moment. Raises ConfigError, OSError."""
+    """The filter. `load` returns the current settings, and raises ConfigError or OSError."""
 
     def __init__(
         self,
@@ -96,33 +98,33 @@ class BackendRatelimit:
         self._load = load
         self._now = now
         self._interval_s = settings.config_file_reload_interval
-        self._looked_s = now()
+        self._checked_s = now()
         self._seen: tuple[int, ...] | None = None
         self._refused: dict[str, int] = {}
-        self._take(settings)
+        self._apply(settings)
         self._reload()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         now_s = self._now()
-        if now_s - self._looked_s >= self._interval_s:
-            self._looked_s = now_s
-            self._tell()
+        if now_s - self._checked_s >= self._interval_s:
+            self._checked_s = now_s
+            self._log_refusals()
             self._reload()
         if self._limits:
             device = _device_of(environ["PATH_INFO"])
-            if device and not self._clocks.admits(device, environ["REQUEST_METHOD"], now_s):
+            if device and not self._limiter.admits(device, environ["REQUEST_METHOD"], now_s):
                 if device in self._refused or len(self._refused) < _CLOCKS_MAX:
                     self._refused[device] = self._refused.get(device, 0) + 1
                 return plain(TOO_MANY_BACKEND_REQUESTS)(environ, start_response)
         return self._app(environ, start_response)
 
-    def _take(self, settings: BackendRatelimitSettings) -> None:
+    def _apply(self, settings: BackendRatelimitSettings) -> None:
         rates = settings.rates()
         self._limits = bool(rates)
-        self._clocks = Clocks(rates, settings.requests_per_device_rate_buffer)
+        self._limiter = Clocks(rates, settings.requests_per_device_rate_buffer)
 
     def _reload(self) -> None:
-        """Read the rates again; where that fails, those in force stay."""
+        """Reloads the rates if the file has changed. If that fails, the current rates stay in effect."""
         seen = self._signature()
         if seen == self._seen:
             return
@@ -132,7 +134,7 @@ class BackendRatelimit:
         except (ConfigError, OSError) as error:
             _log.error("file=%s: the rates stay as they were: %s", self._file, error)
             return
-        self._take(settings)
+        self._apply(settings)
         _log.info("file=%s rates=%s: read", self._file, settings.rates())
 
     def _signature(self) -> tuple[int, ...] | None:
@@ -142,20 +144,20 @@ class BackendRatelimit:
             return None
         return status.st_mtime_ns, status.st_size, status.st_ino
 
-    def _tell(self) -> None:
+    def _log_refusals(self) -> None:
         for device, count in self._refused.items():
             _log.warning("device=%r refused=%d within_s=%g: too many requests", device, count, self._interval_s)
         self._refused = {}
 
 
 def _device_of(path: str) -> str:
-    """'' for what names no device and partition, such as /healthcheck and /recon/load/."""
+    """Returns the drive in a path, or '' if it has no drive and partition, as in /healthcheck and /recon/load/."""
     parts = path.split("/", 3)
     return parts[1] if len(parts) > 2 and parts[2] and parts[1] != "recon" else ""
 
 
 def load_rates(own: Mapping[str, str], file: Path) -> BackendRatelimitSettings:
-    """own: the keys of the filter's section, over which those of the file go. Raises ConfigError."""
+    """Returns the settings of the filter's section (`own`), overridden by those in the file. Raises ConfigError."""
     pairs = dict(own)
     if file.is_file():
         ini = read_ini(file)
@@ -173,5 +175,5 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     settings = settings_for(BackendRatelimitSettings, global_conf, local_conf)
     file = Path(settings.backend_ratelimit_conf_path or swift_dir_of(global_conf) / FILE_NAME)
     own = {key: value for key, value in {**global_conf, **local_conf}.items() if key in BackendRatelimitSettings.keys()}
-    load_rates(own, file)  # A server does not start with a file that it cannot use.
+    load_rates(own, file)  # Refuse to start with an invalid file.
     return lambda app: BackendRatelimit(app, settings, file, lambda: load_rates(own, file))

@@ -1,6 +1,8 @@
-"""bulk: many objects by one request: an archive that is unpacked, a list of names that is deleted.
+"""The bulk filter, which extracts an archive or deletes a list of names in a single request.
 
-The answer is 200 before the work begins, with a blank now and then; what came of it stands in the report at its end.
+The filter sends 200 before the work begins, and then a space at intervals to keep the connection alive. The actual
+result is in the report at the end of the body.
+
 Source: Swift API guide, "Bulk operations".
 """
 
@@ -46,7 +48,7 @@ class Bulk:
     def __init__(
         self, app: WSGIApp, settings: BulkSettings, file_bytes: int, now: Callable[[], float] = time.time
     ) -> None:
-        """file_bytes: the largest object."""
+        """file_bytes: The maximum size of an object."""
         self._app = app
         self._now = now
         self._interval_s = settings.yield_frequency
@@ -60,12 +62,12 @@ class Bulk:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         query = environ.get("QUERY_STRING", "")
         if _ARCHIVE in query or _DELETE in query:
-            asked = Request(environ).query
+            parameters = Request(environ).query
             path = client_path_of(environ)
             if path is not None and path.account is not None and path.version in _VERSIONS:
-                if _ARCHIVE in asked and environ["REQUEST_METHOD"] == "PUT":
-                    return self._extract(environ, start_response, path, asked[_ARCHIVE])
-                if _DELETE in asked and environ["REQUEST_METHOD"] in ("POST", "DELETE"):
+                if _ARCHIVE in parameters and environ["REQUEST_METHOD"] == "PUT":
+                    return self._extract(environ, start_response, path, parameters[_ARCHIVE])
+                if _DELETE in parameters and environ["REQUEST_METHOD"] in ("POST", "DELETE"):
                     return self._delete(environ, start_response, path)
         return self._app(environ, start_response)
 
@@ -78,17 +80,18 @@ class Bulk:
             return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
         extraction = bulk_extract.Extraction(self._app, environ, path, self._extraction)
         run = partial(extraction.run, environ["wsgi.input"], format_)
-        return self._answer(environ, start_response, extraction.report, run)
+        return self._respond(environ, start_response, extraction.report, run)
 
     def _delete(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         base = wsgi_of(f"/{path.version}/{path.account}")
         deletion = bulk_delete.Deletion(self._app, environ, base, self._deletion)
-        return self._answer(environ, start_response, deletion.report, partial(deletion.run, environ["wsgi.input"]))
+        return self._respond(environ, start_response, deletion.report, partial(deletion.run, environ["wsgi.input"]))
 
-    def _answer(
+    def _respond(
         self, environ: Environ, start_response: StartResponse, report: Report, run: Callable[[], Report]
     ) -> Iterable[bytes]:
-        """report: as it is when nothing is done. The real status always stands in it."""
+        """Starts the response. `report` is the empty report, for early failures. The report carries the actual
+        status."""
         environ[keys.BEGAN_S] = self._now()
         request = Request(environ)
         type_ = report_type(environ)
@@ -100,7 +103,7 @@ class Bulk:
             report.fail(HTTPStatus.LENGTH_REQUIRED, "")
             start_response(status_line(HTTPStatus.OK), [("Content-Type", type_)])
             return HeartbeatBody(lambda: report.render(type_), first=b"")
-        # A client that waits for 100 Continue gets it before the 200, not after.
+        # A client that expects 100 Continue must receive it before the 200.
         environ["wsgi.input"].read(0)
         start_response(status_line(HTTPStatus.OK), [("Content-Type", type_)])
         return HeartbeatBody(lambda: run().render(type_), first=b"", interval_s=self._interval_s)

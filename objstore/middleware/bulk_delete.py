@@ -1,12 +1,14 @@
-"""Bulk delete: the names of objects and empty containers in a body, one a line, percent-encoded; deleted a few at a
-time, each by a DELETE of its own through the filters below, authorized as if the client had sent it.
+"""Bulk delete, which deletes the objects and empty containers named in the request body.
 
     POST or DELETE /v1/account[/container]?bulk-delete
 
-with lines /container[/object], whichever of the two URLs it is.
+With either URL, each line of the body is a percent-encoded /container[/object]. The names are deleted a few at a time.
+Each DELETE is a subrequest through the filters below, and is authorized as if the client had sent it.
 
-A line that cannot be deleted is reported and the rest goes on; a body with too many lines, or too many that fail, ends
-it. Source: Swift API guide, "Bulk delete".
+A name that cannot be deleted is reported, and the operation continues. It is aborted if the body has too many lines or
+too many deletions fail.
+
+Source: Swift API guide, "Bulk delete".
 """
 
 from __future__ import annotations
@@ -29,14 +31,19 @@ from objstore.runtime.several import several
 
 SOURCE = "BD"
 _LINE_BYTES = 4 << 10
-"""Above the name of any object and its container, percent-encoded."""
+"""Longer than any percent-encoded container and object name."""
 _NAME_BYTES = 3900
 _BLANK_LINES_MAX = 100_000
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """names: in one request. failures: after which it is given up. concurrency: DELETEs at once."""
+    """The limits of a bulk delete.
+
+    names: The maximum number of names in a request.
+    failures: The number of failures after which the request is aborted.
+    concurrency: The number of concurrent DELETEs.
+    """
 
     names: int
     failures: int
@@ -44,11 +51,11 @@ class Limits:
 
 
 class _TooMany(Exception):
-    """The request asks for more than the cluster does at once; the text is for the client."""
+    """The request exceeds a limit. The message is shown to the client."""
 
 
 class Deletion:
-    """One bulk request: lines in, a Report out."""
+    """One bulk delete, which reads the list of names and produces a BulkReport."""
 
     def __init__(self, app: WSGIApp, environ: Environ, base: str, limits: Limits) -> None:
         """base: /v1/account as a WSGI string."""
@@ -62,8 +69,8 @@ class Deletion:
     def run(self, body: RequestBody) -> Report:
         report = self.report
         try:
-            # All of the list first: one that is too long or no list deletes nothing.
-            self._delete_all(list(_numbered(_lines(body), self._limits.names)))
+            # Read the whole list first, so that an invalid or oversized list deletes nothing.
+            self._delete_all(list(_limited(_lines(body), self._limits.names)))
         except _TooMany as error:
             status = HTTPStatus.REQUEST_ENTITY_TOO_LARGE if "Maximum" in str(error) else HTTPStatus.BAD_REQUEST
             report.fail(status, str(error))
@@ -83,13 +90,15 @@ class Deletion:
             report.fail(HTTPStatus.BAD_REQUEST, "Invalid bulk delete.")
 
     def _delete_all(self, lines: Sequence[bytes]) -> None:
-        """A few at once, in the order of the lines; a container waits for everything before it. Raises what ends it,
-        when the DELETEs under way are done and counted."""
-        for are_objects, some in groupby(lines, _names_object):
-            several(self._limits.concurrency if are_objects else 1, self._one, list(some))
+        """Deletes the names in order, a few at a time. A container waits for all earlier names.
 
-    def _one(self, line: bytes) -> None:
-        """Raises _TooMany."""
+        An error that aborts the operation is raised after the DELETEs in flight have finished and been counted.
+        """
+        for are_objects, some in groupby(lines, _names_object):
+            several(self._limits.concurrency if are_objects else 1, self._delete_line, list(some))
+
+    def _delete_line(self, line: bytes) -> None:
+        """Deletes one name and records the result. Raises _TooMany."""
         if self._failures >= self._limits.failures:
             raise _TooMany("Max delete failures exceeded")
         shown = line.decode("latin-1")
@@ -100,7 +109,7 @@ class Deletion:
             self._failed(shown, HTTPStatus.PRECONDITION_FAILED)
             return
         if not path.strip("/"):
-            self._failed(shown, HTTPStatus.FORBIDDEN)  # The account itself.
+            self._failed(shown, HTTPStatus.FORBIDDEN)  # The line names the account itself.
             return
         status = self._delete(f"{self._base}/{path.removeprefix('/')}")
         if is_success(status):
@@ -123,14 +132,17 @@ def _names_object(line: bytes) -> bool:
 
 
 def _lines(body: RequestBody) -> Iterator[bytes]:
-    """Lines without blanks around them, empty ones left out. Raises NotThisText for what no line of names can be, and
-    _TooMany for one that is longer than any name, or for too many empty ones."""
+    """Yields the non-empty lines, stripped of surrounding whitespace.
+
+    Raises NotThisText if the body cannot be a list of names. Raises _TooMany if a line is longer than any name or there
+    are too many empty lines.
+    """
     is_first, blank_count = True, 0
     while line := body.readline(_LINE_BYTES):
         name = (without_mark(line) if is_first else line).strip()
         is_first = False
         if b"\r" in name:
-            # Two names, or one with a carriage return in it: to guess could delete what nobody named.
+            # This could be two names or one name with a carriage return. A wrong guess could delete the wrong object.
             raise NotThisText("a carriage return ends no line: end lines with a newline; in a name it is %0D")
         if len(line) >= _LINE_BYTES or len(name) > _NAME_BYTES:
             raise _TooMany("Invalid File Name")
@@ -140,8 +152,8 @@ def _lines(body: RequestBody) -> Iterator[bytes]:
             raise _TooMany(f"Maximum blank lines: {_BLANK_LINES_MAX} per request")
 
 
-def _numbered(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
-    """Raises _TooMany past `most` lines."""
+def _limited(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
+    """Yields the lines, and raises _TooMany if there are more than `most`."""
     for number, line in enumerate(lines, 1):
         if number > most:
             raise _TooMany(f"Maximum Bulk Deletes: {most} per request")

@@ -1,11 +1,14 @@
-"""Archive upload: every regular file of a tar archive becomes an object, while the archive arrives.
+"""Archive extraction, which stores each regular file of a tar archive as an object while the archive is received.
 
     PUT /v1/account[/container[/prefix]]?extract-archive=tar | tar.gz | tar.bz2
 
-Without a container the first part of a name is one, and is made when it is missing. Each object is a PUT of its own
-through the filters below, authorized as if the client had sent it, with the metadata and the life that the request's
-own headers say; one that fails is reported and the rest goes on. Small files are stored a few at a time, because each
-waits for disks; of two with one name the later wins, as it does for tar.
+If the URL has no container, the first component of each file name is the container. A missing container is created.
+
+Each PUT is a subrequest through the filters below, and is authorized as if the client had sent it. It carries the
+metadata and expiry headers of the client's request. A failed PUT is reported, and the extraction continues. Small files
+are stored concurrently, because each PUT waits for the drives. If two files have the same name, the later one wins, as
+in tar.
+
 Source: Swift API guide, "Extract archive".
 """
 
@@ -32,29 +35,35 @@ from objstore.runtime import green
 SOURCE = "EA"
 _PIECE_BYTES = 64 << 10
 _SMALL_BYTES = 64 << 10
-"""A file up to this size is held in memory while the archive is read on."""
-_AT_ONCE = 32
-"""PUTs under way. The container rows of those that end together travel together, which spares the container servers."""
+"""A file up to this size is buffered in memory, so that the next file can be read during its PUT."""
+_CONCURRENCY = 32
+"""The number of concurrent PUTs. Container updates of PUTs that finish together are batched, which reduces the load on
+the container servers."""
 _FOR_EVERY_FILE = ("HTTP_X_OBJECT_META_", "HTTP_X_DELETE_A", "HTTP_X_DETECT_CONTENT_TYPE")
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """containers: made by one request. failures: after which it is given up. file_bytes: of one object."""
+    """The limits of an extraction.
+
+    containers: The maximum number of containers that a request may create.
+    failures: The number of failures after which the request is aborted.
+    file_bytes: The maximum size of an object.
+    """
 
     containers: int
     failures: int
     file_bytes: int
 
 
-class _GivenUp(Exception):
+class _Aborted(Exception):
     def __init__(self, status: int, why: str) -> None:
         super().__init__(why)
         self.status = status
 
 
 class Extraction:
-    """One archive: bytes in, a Report out."""
+    """One extraction, which reads an archive and produces a BulkReport."""
 
     def __init__(self, app: WSGIApp, environ: Environ, path: ClientPath, limits: Limits) -> None:
         self._app = app
@@ -63,8 +72,8 @@ class Extraction:
         self._under = "".join(f"{part}/" for part in (path.container, (path.obj or "").rstrip("/")) if part)
         self._limits = limits
         self._seen: set[str] = set()
-        self._under_way: deque[_Put] = deque()
-        self._made = 0
+        self._in_flight: deque[_Put] = deque()
+        self._created_count = 0
         self.report = Report("extract", "Number Files Created")
 
     def run(self, body: Readable, format_: str) -> Report:
@@ -73,10 +82,10 @@ class Extraction:
             try:
                 for member in members(body, format_):
                     self._store(member)
-                self._settle()
+                self._drain()
             finally:
                 self._count_the_rest()
-        except _GivenUp as error:
+        except _Aborted as error:
             report.fail(error.status, str(error))
         except ArchiveError as error:
             report.fail(HTTPStatus.BAD_REQUEST, f"Invalid Tar File: {error}")
@@ -101,63 +110,63 @@ class Extraction:
         name = self._under + member.name
         container, _, obj = name.partition("/")
         if not container or not obj:
-            return  # A file outside of every container is none of ours.
+            return  # Skip a file that is not inside a container.
         refusal = _refusal(name, member, self._limits)
         if refusal is not None:
-            self._settle()
+            self._drain()
             return self._failed(name, refusal)
         if container not in self._seen:
-            self._settle()
+            self._drain()
             self._seen.add(container)
-            self._make_container(container)
+            self._create_container(container)
         return self._put(name, member)
 
-    def _make_container(self, container: str) -> None:
-        """When it is missing. What goes wrong is reported once; its files are tried all the same."""
-        status = self._ask("HEAD", container)
+    def _create_container(self, container: str) -> None:
+        """Creates the container if it is missing. A failure is reported once, and its files are still attempted."""
+        status = self._container_request("HEAD", container)
         if status == HTTPStatus.NOT_FOUND:
-            if self._made >= self._limits.containers:
+            if self._created_count >= self._limits.containers:
                 why = f"More than {self._limits.containers} containers to create from tar."
-                raise _GivenUp(HTTPStatus.BAD_REQUEST, why)
-            self._made += 1
-            status = self._ask("PUT", container)
+                raise _Aborted(HTTPStatus.BAD_REQUEST, why)
+            self._created_count += 1
+            status = self._container_request("PUT", container)
         if not is_success(status):
             self._failed(f"{self._base}/{container}", status)
 
-    def _ask(self, method: str, container: str) -> int:
+    def _container_request(self, method: str, container: str) -> int:
         path = wsgi_of(f"{self._base}/{container}")
         return status_of(self._app, child_environ(self._environ, method, path, source=SOURCE))
 
     def _put(self, name: str, member: Member) -> None:
         if member.size > _SMALL_BYTES:
-            self._settle()
+            self._drain()
             content = _Content(member)
-            status = self._stored(name, member, content)
+            status = self._send_put(name, member, content)
             if content.failure is not None:
                 raise content.failure
             self._count(name, status)
             return
         content_in_memory = list(member.pieces(_PIECE_BYTES))
-        if any(put.name == name for put in self._under_way):
-            self._settle()
-        self._settle(_AT_ONCE - 1)
-        self._under_way.append(_Put(name, green.spawn(self._stored, name, member, content_in_memory)))
+        if any(put.name == name for put in self._in_flight):
+            self._drain()
+        self._drain(_CONCURRENCY - 1)
+        self._in_flight.append(_Put(name, green.spawn(self._send_put, name, member, content_in_memory)))
 
-    def _settle(self, most: int = 0) -> None:
-        """Until at most so many PUTs are under way; what became of them is counted in the order of the archive."""
-        while len(self._under_way) > most:
-            put = self._under_way.popleft()
+    def _drain(self, most: int = 0) -> None:
+        """Waits until at most `most` PUTs are in flight. Results are counted in archive order."""
+        while len(self._in_flight) > most:
+            put = self._in_flight.popleft()
             self._count(put.name, put.task.join())
 
     def _count_the_rest(self) -> None:
-        """Of an archive that ended early: what was under way was stored, or not, all the same."""
-        while self._under_way:
-            put = self._under_way.popleft()
-            with suppress(_GivenUp):
+        """Waits for and counts the PUTs that were still in flight when the extraction was aborted."""
+        while self._in_flight:
+            put = self._in_flight.popleft()
+            with suppress(_Aborted):
                 self._count(put.name, put.task.join())
 
-    def _stored(self, name: str, member: Member, content: Iterable[bytes]) -> int:
-        """The status of one PUT."""
+    def _send_put(self, name: str, member: Member, content: Iterable[bytes]) -> int:
+        """Sends one PUT and returns its status."""
         try:
             headers = {key: wsgi_of(value) for key, value in member.headers.items()}
             child = child_environ(self._environ, "PUT", wsgi_of(f"{self._base}/{name}"), source=SOURCE, headers=headers)
@@ -178,10 +187,10 @@ class Extraction:
 
     def _failed(self, name: str, status: int) -> None:
         if status == HTTPStatus.UNAUTHORIZED:
-            raise _GivenUp(status, "")
+            raise _Aborted(status, "")
         self.report.errors.append((quote(name.encode("utf-8", "surrogateescape")), status_line(status)))
         if len(self.report.errors) >= self._limits.failures:
-            raise _GivenUp(HTTPStatus.BAD_REQUEST, "Max failures exceeded.")
+            raise _Aborted(HTTPStatus.BAD_REQUEST, "Max failures exceeded.")
 
 
 def _refusal(name: str, member: Member, limits: Limits) -> int | None:
@@ -192,15 +201,18 @@ def _refusal(name: str, member: Member, limits: Limits) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class _Put:
-    """Of a small file, under way; joined: its status."""
+    """The PUT of a small file that is in flight. Joining the task returns its status."""
 
     name: str
     task: green.Task
 
 
 class _Content:
-    """The pieces of a file. An archive that ends in one looks to the filters below like a client that left: what it
-    really was is kept in failure."""
+    """The content of a file, in pieces.
+
+    If the archive ends inside the file, the filters below see a client disconnect. The actual error is kept in
+    `failure`.
+    """
 
     def __init__(self, member: Member) -> None:
         self._member = member

@@ -1,4 +1,4 @@
-"""One of the many requests that a bulk operation is: its status, whatever happens to it, for a line of the report."""
+"""A subrequest of a bulk operation, whose outcome is always reduced to a status for the report."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ _log = logging.getLogger("objstore.bulk")
 
 
 def status_of(app: WSGIApp, environ: Environ) -> int:
-    """Of the answer, which is read to its end; of an error, what clients are told of it. Raises nothing."""
+    """Sends a subrequest, discards the body and returns the status. An exception is converted to its HTTP status."""
     try:
-        answer = call(app, environ)
-        answer.discard()
-    except Exception as error:  # One name's failure is not that of the others.
+        result = call(app, environ)
+        result.discard()
+    except Exception as error:  # The failure of one name must not affect the others.
         response = error_response(error)
         if response is None:
             _log.exception("method=%s path=%r: unexpected error", environ["REQUEST_METHOD"], environ["PATH_INFO"])
         return response.status if response is not None else HTTPStatus.INTERNAL_SERVER_ERROR
-    return answer.status
+    return result.status

@@ -1,7 +1,7 @@
-"""cache (egg name memcache): puts the CACHE service into every request.
+"""The cache filter (egg name memcache), which adds the CACHE service to every request.
 
-memcached where servers are configured, here or in <swift_dir>/memcache.conf as Swift has it; else an LRU of this
-process. See doc/formats/cache.md.
+The service uses memcached if servers are configured in this section or, as in Swift, in <swift_dir>/memcache.conf.
+Otherwise it is an LRU cache in this process. See doc/formats/cache.md.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
 
 
 def _shared_conf(global_conf: dict[str, str]) -> dict[str, str]:
-    """[memcache] of memcache.conf, of which only the options that this filter knows count."""
+    """Returns the options in [memcache] of memcache.conf that this filter supports."""
     path = swift_dir_of(global_conf) / "memcache.conf"
     if not path.exists():
         return {}

@@ -1,8 +1,10 @@
-"""catch_errors: the outermost filter. Every request gets a transaction id, every answer shows it, and whatever fails
-below ends as a 500 that says nothing of the inside.
+"""The catch_errors filter, the outermost filter of a pipeline.
 
-Id: `tx`, 21 hex digits, `-`, the time in seconds as 10 hex digits, the cluster's suffix, and `-` and what the client
-sent as X-Trans-Id-Extra (its first 32 characters, percent-encoded).
+It assigns a transaction id to every request and returns the id in every response. An unexpected exception becomes a 500
+that reveals no internal details.
+
+The id consists of `tx`, 21 hex digits, `-`, the time in seconds as 10 hex digits, and the cluster's suffix. If the
+client sent X-Trans-Id-Extra, then `-` and its first 32 characters follow, percent-encoded.
 """
 
 from __future__ import annotations
@@ -57,9 +59,9 @@ class CatchErrors:
 
         try:
             return self._app(environ, start_with_ids)
-        except Exception as error:  # The request boundary of the pipeline: this filter is for that.
-            response = self._answer(error, environ)
-            # exc_info lets the server drop a head that was announced before the failure.
+        except Exception as error:  # This filter is the error boundary of the pipeline.
+            response = self._error_response(error, environ)
+            # exc_info lets the server discard response headers that were set before the failure.
             return response(environ, lambda status, headers: start_with_ids(status, headers, sys.exc_info()))
 
     def transaction_id(self, extra: str | None = None) -> str:
@@ -68,7 +70,7 @@ class CatchErrors:
             text += "-" + quote(extra[:_EXTRA_LENGTH], encoding="latin-1")
         return text
 
-    def _answer(self, error: Exception, environ: Environ) -> Response:
+    def _error_response(self, error: Exception, environ: Environ) -> Response:
         if isinstance(error, _CLIENTS_FAULT):
             return page(status_of(error) or HTTPStatus.BAD_REQUEST, str(error))
         self._logger.exception(

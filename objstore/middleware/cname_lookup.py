@@ -1,9 +1,12 @@
-"""cname_lookup: hosts of other people's domains that are aliases of ours: www.customer.example with a CNAME to
-container.account.storage.example is served as that, by domain_remap behind this filter.
+"""The cname_lookup filter, which serves foreign host names that are DNS aliases of the cluster's domains.
 
-Aliases of aliases are followed up to lookup_depth. What is found stands in the cache under cname-<domain>,
-for as long as the name server allows; what leads nowhere is remembered for a moment, too, because anybody can send any
-Host. A host that leads nowhere is refused. Source: Swift's documentation of the middleware.
+If www.customer.example has a CNAME to container.account.storage.example, the filter substitutes that host, and
+domain_remap, which comes later, maps it to a path. Chains of aliases are followed up to lookup_depth.
+
+A result is cached under cname-<domain> for the TTL of the record. A host that does not resolve to a storage domain is
+refused. Negative results are cached briefly, because any client can send any Host header.
+
+Source: Swift's documentation of the middleware.
 """
 
 from __future__ import annotations
@@ -23,9 +26,9 @@ from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
 from objstore.runtime.dns_query import PORT, Alias, CannotAsk, Server, alias_of, system_servers
 
-_LONGEST_S, _SHORTEST_S, _NOWHERE_S = 3600, 1, 30
-_AT_ONCE = 64
-"""Questions under way in a worker; more than that is nobody's real traffic."""
+_LONGEST_S, _SHORTEST_S, _NEGATIVE_TTL_S = 3600, 1, 30
+_IN_FLIGHT_MAX = 64
+"""The limit on concurrent DNS queries in a worker. Legitimate traffic stays below it."""
 _IS_HOST = re.compile(r"(?=.{1,253}$)[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*").fullmatch
 _log = logging.getLogger("objstore.cname-lookup")
 
@@ -61,7 +64,7 @@ class CnameLookupSettings(Settings):
 
 
 Lookup = Callable[[str], Alias]
-"""The alias of a name. Raises CannotAsk."""
+"""Returns the CNAME of a name. Raises CannotAsk."""
 
 
 class CnameLookup:
@@ -71,14 +74,14 @@ class CnameLookup:
         self._depth = settings.lookup_depth
         self._lookup = lookup
         self._own_cache = MemoryCache(1000)
-        self._asking = 0
+        self._in_flight = 0
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         host, colon, port = environ.get("HTTP_HOST", "").partition(":")
         host = host.lower().rstrip(".")
         refused: Response | None = None
         if host and not self._is_ours(host) and not _is_address(environ["HTTP_HOST"], host):
-            found = self._resolved(environ, host) if _IS_HOST(host) else _refusal(host)
+            found = self._resolve(environ, host) if _IS_HOST(host) else _refusal(host)
             if isinstance(found, Response):
                 refused = found
             else:
@@ -90,17 +93,17 @@ class CnameLookup:
     def _is_ours(self, host: str) -> bool:
         return any(host == domain or host.endswith("." + domain) for domain in self._domains)
 
-    def _resolved(self, environ: Environ, host: str) -> str | Response:
-        """The host of ours that it stands for, or the refusal."""
+    def _resolve(self, environ: Environ, host: str) -> str | Response:
+        """Returns the storage host for which `host` is an alias, or an error response."""
         cache = environ.get(CACHE) or self._own_cache
         name = host
         for _ in range(self._depth):
             known = cache.get(f"cname-{name}")
             if not isinstance(known, str):
-                if self._asking >= _AT_ONCE:
+                if self._in_flight >= _IN_FLIGHT_MAX:
                     return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many names are being looked up.")
                 try:
-                    known = self._looked_up(cache, name)
+                    known = self._query(cache, name)
                 except CannotAsk as error:
                     _log.warning("host=%r name=%r error=%s: not looked up", host, name, error)
                     return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"The name {host} cannot be looked up now.")
@@ -111,14 +114,14 @@ class CnameLookup:
             name = known
         return _refusal(host)
 
-    def _looked_up(self, cache: CacheService, name: str) -> str:
-        """Raises CannotAsk."""
-        self._asking += 1
+    def _query(self, cache: CacheService, name: str) -> str:
+        """Queries DNS for the CNAME of a name and caches the result. Raises CannotAsk."""
+        self._in_flight += 1
         try:
             alias = self._lookup(name)
         finally:
-            self._asking -= 1
-        ttl_s = min(max(alias.ttl_s, _SHORTEST_S), _LONGEST_S) if alias.name else _NOWHERE_S
+            self._in_flight -= 1
+        ttl_s = min(max(alias.ttl_s, _SHORTEST_S), _LONGEST_S) if alias.name else _NEGATIVE_TTL_S
         cache.set(f"cname-{name}", alias.name, ttl_s)
         return alias.name
 
@@ -128,7 +131,7 @@ def _refusal(host: str) -> Response:
 
 
 def _is_address(whole: str, host: str) -> bool:
-    """Whether the Host header names an address, which nobody can look up."""
+    """Returns whether the Host header is an IP address or localhost, which is not looked up."""
     if whole.startswith("["):
         return True
     try:

@@ -1,9 +1,10 @@
-"""container_quotas: a container takes no more bytes or objects than its owner allowed it.
+"""The container_quotas filter, which refuses uploads beyond the bytes or objects that a container's owner allows.
 
-    X-Container-Meta-Quota-Bytes, X-Container-Meta-Quota-Count     set by the owner, checked when they are set
+    X-Container-Meta-Quota-Bytes, X-Container-Meta-Quota-Count     set by the owner, and validated when set
 
-What a container with a quota holds is asked for each upload; uploads at the same time may go past it together. One of
-unknown length ends when it has sent more than was left (quota_body). What counts stands in quota_room.
+The usage of a container with a quota is fetched for each upload, so only concurrent uploads can exceed the quota
+together. An upload of unknown length is aborted once it exceeds the remaining quota (quota_body.py). quota_usage.py
+defines what counts as usage.
 """
 
 from __future__ import annotations
@@ -50,10 +51,10 @@ class ContainerQuotas:
         if environ["REQUEST_METHOD"] != "PUT":
             return None
         assert path.account is not None and path.container is not None
-        room = room_in(environ, path.account, path.container)
-        if not room.is_limited:
+        quota = room_in(environ, path.account, path.container)
+        if not quota.is_limited:
             return None
-        return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), room)
+        return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), quota)
 
 
 def _setting_refusal(environ: Environ) -> Response | None:
@@ -64,7 +65,7 @@ def _setting_refusal(environ: Environ) -> Response | None:
 
 
 def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: Room) -> Response | None:
-    """413 for the PUT of an object that does not fit; one of unknown length is held to what is left."""
+    """Returns a 413 if a PUT exceeds the quota. A body of unknown length is limited to the remaining quota instead."""
     request = Request(environ)
     size = request.content_length
     upload = Usage(size or 0, 1)
@@ -79,7 +80,7 @@ def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, roo
 
 
 def over_quota(request: Request, acl: str | None, reason: str = EXCEEDED) -> Response:
-    """413, for who may write there; others learn nothing about quotas."""
+    """Returns a 413 if the client may write here. Other clients get a denial that reveals nothing about quotas."""
     return denial(request, acl) or Response(
         HTTPStatus.REQUEST_ENTITY_TOO_LARGE, {"content-type": HTML}, reason.encode()
     )

@@ -1,9 +1,11 @@
-"""container_sync: requests that another cluster signs with a realm's key, for a container whose key it knows.
+"""The container_sync filter, which accepts requests that another cluster signed with a realm key and a container's key.
 
-Such a request is let through with the X-Timestamp it came with, because a synced object is as old as its original. The
-realms stand in container-sync-realms.conf; what a container may be synced to is checked where it is set, here and by
-the container servers. Clusters that share no realm say the container's key itself, in X-Container-Sync-Key; that is
-believed of the hosts that allowed_sync_hosts names, of none by default. See doc/formats/servers.md.
+Such a request is pre-authorized and keeps its X-Timestamp, because a synced object has the timestamp of its original.
+Realms are defined in container-sync-realms.conf. The sync target of a container is validated when it is set, both here
+and by the container servers.
+
+Clusters that share no realm send the container's key itself, in X-Container-Sync-Key. That is only accepted from the
+hosts in allowed_sync_hosts, which is empty by default. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -92,46 +94,49 @@ class ContainerSync:
         return None
 
     def _admit(self, environ: Environ, path: ClientPath) -> Response | None:
-        """None lets the request go on (as another cluster's, if it is signed as such); a response refuses it."""
+        """Pre-authorizes a valid request from another cluster. Returns None to continue, or a 401 for a bad
+        signature."""
         text = environ.get(_AUTH)
         if text is None:
             if path.obj is not None and self._has_key(environ, path):
-                self._let_in(environ)
+                self._preauthorize(environ)
             return None
         auth = SyncAuth.parse(text)
         realm = self._realms().of(auth.realm) if auth is not None else None
         info = environ[keys.INFO].container(environ, path.account, path.container)
         if auth is None or realm is None or not info.sync_key:
-            return _unsigned(path)
-        # As it stands in the request line: both sides must mean the same object by it.
+            return _unauthorized(path)
+        # Use the path as it appears in the request line, so that both clusters sign the same name.
         signed_path = quoted(text_of(environ["PATH_INFO"]))
         message = SignedMessage(environ["REQUEST_METHOD"], signed_path, environ.get(_INBOUND, ""))
         if not realm.is_signed(auth, message, info.sync_key):
-            return _unsigned(path)
-        self._let_in(environ)
+            return _unauthorized(path)
+        self._preauthorize(environ)
         return None
 
     def _has_key(self, environ: Environ, path: ClientPath) -> bool:
-        """Whether it comes from a host that needs no realm, says the container's key and how old the object is. Any
-        other request goes on as a client's: the auth filter judges it."""
-        said = environ.get(_KEY, "")
-        if not said or _INBOUND not in environ or environ.get("REMOTE_ADDR") not in self._key_hosts:
+        """Returns whether the request comes from an allowed host and carries the container's key and a timestamp.
+
+        Any other request is treated as a client's request, which the auth filter authorizes.
+        """
+        given = environ.get(_KEY, "")
+        if not given or _INBOUND not in environ or environ.get("REMOTE_ADDR") not in self._key_hosts:
             return False
         known = environ[keys.INFO].container(environ, path.account, path.container).sync_key
         return bool(known) and hmac.compare_digest(
-            known.encode("latin-1", "replace"), said.encode("latin-1", "replace")
+            known.encode("latin-1", "replace"), given.encode("latin-1", "replace")
         )
 
     @staticmethod
-    def _let_in(environ: Environ) -> None:
+    def _preauthorize(environ: Environ) -> None:
         environ[keys.AUTHORIZE_OVERRIDE] = True
         environ[keys.SYNCED] = True
         if _INBOUND in environ:
             environ["HTTP_X_TIMESTAMP"] = environ.pop(_INBOUND)
 
 
-def _unsigned(path: ClientPath) -> Response:
-    """One answer for every reason."""
+def _unauthorized(path: ClientPath) -> Response:
+    """Returns the same 401 for every cause."""
     realm = quoted(path.account or "").replace('"', "%22")
     headers = {"content-type": _TEXT, "www-authenticate": f'SwiftContainerSync realm="{realm}"'}
     return Response(
@@ -143,11 +148,11 @@ def _unsigned(path: ClientPath) -> Response:
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], ContainerSync]:
     settings = settings_for(ContainerSyncSettings, global_conf, local_conf)
     live = LiveRealms(swift_dir_of(global_conf))
-    capabilities.register("container_sync", realms=_shown(live.current, settings.current))
+    capabilities.register("container_sync", realms=_realm_capabilities(live.current, settings.current))
     return lambda app: ContainerSync(app, settings, lambda: live.current)
 
 
-def _shown(realms: Realms, current: tuple[str, str] | None) -> dict[str, object]:
+def _realm_capabilities(realms: Realms, current: tuple[str, str] | None) -> dict[str, object]:
     found: dict[str, object] = {}
     for name, realm in realms.realms.items():
         clusters: dict[str, object] = {

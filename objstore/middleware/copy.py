@@ -1,8 +1,9 @@
-"""copy: COPY with Destination, and PUT with X-Copy-From: a GET of the source streamed into a PUT of the target.
+"""The copy filter, which handles COPY with Destination and PUT with X-Copy-From.
 
-Both are requests of the pipeline below, each authorized by itself: reading by the source's rules, writing by the
-target's. Conditions and Range are about the source; what the client sends as metadata is laid over what the source
-has. Nothing is buffered but one piece of the body.
+A copy is a GET of the source that is streamed into a PUT of the target, with only one piece of the body buffered. Both
+are subrequests and are authorized separately: the read by the source's rules, and the write by the target's.
+
+Conditions and Range apply to the source. Metadata that the client sends overrides the source's metadata.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from objstore.middleware.copy_heartbeat import CopyReport, report_type
 from objstore.wire.container_update import KEPT_OVERRIDE
 
 SOURCE = "COPY"
-_OF_THE_SOURCE = (
+_SOURCE_HEADERS = (
     "HTTP_IF_MATCH",
     "HTTP_IF_NONE_MATCH",
     "HTTP_IF_MODIFIED_SINCE",
@@ -41,7 +42,7 @@ _OF_THE_SOURCE = (
     "HTTP_RANGE",
 )
 _NOT_FOR_THE_TARGET = (
-    *_OF_THE_SOURCE,
+    *_SOURCE_HEADERS,
     "HTTP_DESTINATION",
     "HTTP_DESTINATION_ACCOUNT",
     "HTTP_ETAG",
@@ -56,10 +57,10 @@ _NOT_FOR_THE_TARGET = (
 )
 _SOURCE_QUERY = frozenset({"multipart-manifest", "part-number", "symlink", "version-id"})
 _LINK = frozenset({"x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag"})
-"""Of a link that is copied as a link: the copy leads where it does."""
+"""The headers of a symlink that is copied as a symlink. The copy has the same target."""
 _SYSMETA = "x-object-sysmeta-"
 _NOT_COPIED = OF_AN_ANSWER | {
-    "content-type",  # Laid under by itself: an empty one of the client's counts for none.
+    "content-type",  # Merged separately, because an empty value from the client counts as absent.
     "etag",
     "x-object-manifest",
     "x-static-large-object",
@@ -69,10 +70,10 @@ _NOT_COPIED_PREFIXES = (
     "access-control-",
     "x-backend-",
     "x-object-transient-sysmeta-objstore-",
-    # Who copies an object opens it to nobody: a copy gets an ACL by its own request.
+    # A copy must not grant access implicitly. It only gets the ACL of its own request.
     "x-object-transient-sysmeta-s3-acl",
     "x-object-sysmeta-swift3-",
-    # These speak of the stored bytes, and the copy's may be others.
+    # These describe the stored bytes, which may differ in the copy.
     "x-object-sysmeta-objstore-",
     "x-object-sysmeta-s3api-",
     KEPT_OVERRIDE,
@@ -86,7 +87,7 @@ class CopySettings(Settings):
 
 @dataclass(frozen=True, slots=True)
 class _Name:
-    """An object, as text."""
+    """The full name of an object, as text."""
 
     account: str
     container: str
@@ -101,7 +102,7 @@ class _Name:
 
 
 class _Refused(Exception):
-    """The request cannot be carried out; `response` says why."""
+    """The request cannot be carried out. `response` gives the reason."""
 
     def __init__(self, status: int, why: str) -> None:
         super().__init__(why)
@@ -134,21 +135,21 @@ class Copy:
 
     def _copy(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         source, target = _names(environ, path)
-        answer = call(self._app, self._source_environ(environ, path.version, source))
-        if not answer.is_success:
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
+        response = call(self._app, self._source_environ(environ, path.version, source))
+        if not response.is_success:
+            start_response(response.status_line, response.header_list)
+            return response.body
         try:
-            put = self._target_environ(environ, path.version, target, answer)
+            put = self._target_environ(environ, path.version, target, response)
             put[keys.COPY_SOURCE] = copy_source_value(source.container, source.obj, requested_version(environ))
-            shown = _shown(source, answer, put)
+            shown = _copy_headers(source, response, put)
         except BaseException:
-            answer.close()
+            response.close()
             raise
         if is_true(Request(environ).query.get("heartbeat")):
-            report = CopyReport(lambda: self._put(put, answer), answer.close, shown, report_type(environ))
+            report = CopyReport(lambda: self._put(put, response), response.close, shown, report_type(environ))
             return report.start(start_response)
-        written = self._put(put, answer)
+        written = self._put(put, response)
         headers = written.header_list + (shown if written.is_success else [])
         start_response(written.status_line, headers)
         return written.body
@@ -161,11 +162,11 @@ class Copy:
 
     def _source_environ(self, environ: Environ, version: str, source: _Name) -> Environ:
         if "," in environ.get("HTTP_RANGE", ""):
-            # The answer would be a multipart body, which nobody wants to store.
+            # The source would return a multipart body, which is not useful as an object.
             raise _Refused(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, "A copy takes one range.")
         query = only(environ, _SOURCE_QUERY)
         if _copies_manifest(environ):
-            query += "&format=raw"  # A static large object's, in the form in which it can be PUT again.
+            query += "&format=raw"  # Get a static large object's manifest in the form that a PUT accepts.
         child = child_environ(
             environ,
             "GET",
@@ -174,13 +175,13 @@ class Copy:
             query=query,
             headers={"x-newest": "true"},
         )
-        child.update({key: environ[key] for key in _OF_THE_SOURCE if key in environ})
+        child.update({key: environ[key] for key in _SOURCE_HEADERS if key in environ})
         if _copies_tags(environ):
             child[keys.COPIES_TAGS] = True
         return child
 
     def _target_environ(self, environ: Environ, version: str, target: _Name, source: SubResponse) -> Environ:
-        """The client's own request, as a PUT of the source's body and metadata. Raises _Refused."""
+        """Converts the client's request into a PUT of the source's body and metadata. Raises _Refused."""
         headers = source.headers
         length = headers.get("content-length", "")
         if not length.isdigit() or int(length) > self._size_max:
@@ -189,34 +190,34 @@ class Copy:
         environ.setdefault(keys.FINISH, [])
         put = {key: value for key, value in environ.items() if key not in _NOT_FOR_THE_TARGET}
         if environ["REQUEST_METHOD"] == "COPY":
-            # Whoever let this request through looked at its path, which is the source.
+            # The pre-authorization was for the request's path, which is the source.
             put.pop(keys.AUTHORIZE_OVERRIDE, None)
         put["REQUEST_METHOD"] = "PUT"
         put["PATH_INFO"] = target.path(version)
         put["QUERY_STRING"] = without(environ, (*_SOURCE_QUERY, "heartbeat"))
         if _copies_manifest(environ) and is_true(headers.get("x-static-large-object")):
-            # Its segments are looked at again, with the rights of whoever copies it.
+            # The segments are verified again, with the permissions of the client that copies.
             put["QUERY_STRING"] = "&".join([part for part in (put["QUERY_STRING"], "multipart-manifest=put") if part])
         put["CONTENT_LENGTH"] = length
         put["wsgi.input"] = IteratorInput(source.body, int(length)) if int(length) else BytesInput()
-        _lay_under(put, headers, is_fresh=is_true(environ.get("HTTP_X_FRESH_METADATA")))
+        _merge_source_headers(put, headers, is_fresh=is_true(environ.get("HTTP_X_FRESH_METADATA")))
         if _copies_manifest(environ) and "x-object-manifest" in headers:
             put.setdefault("HTTP_X_OBJECT_MANIFEST", headers["x-object-manifest"])
         if _is_plain(source):
-            put["HTTP_ETAG"] = headers["etag"]  # What is stored must be what was read.
+            put["HTTP_ETAG"] = headers["etag"]  # Verify that the stored bytes are those that were read.
         return put
 
 
 def _names(environ: Environ, path: ClientPath) -> tuple[_Name, _Name]:
-    """(source, target). Raises _Refused."""
+    """Returns (source, target). Raises _Refused."""
     assert path.account is not None and path.container is not None and path.obj is not None
     here = _Name(path.account, path.container, path.obj)
     if environ["REQUEST_METHOD"] == "COPY":
-        there = _other(environ, "HTTP_DESTINATION", path.account)
+        there = _name_in_header(environ, "HTTP_DESTINATION", path.account)
         return here, there
     if Request(environ).has_body():
         raise _Refused(HTTPStatus.BAD_REQUEST, "Copy requests require a zero byte body")
-    return _other(environ, "HTTP_X_COPY_FROM", path.account), here
+    return _name_in_header(environ, "HTTP_X_COPY_FROM", path.account), here
 
 
 def _copies_manifest(environ: Environ) -> bool:
@@ -224,15 +225,15 @@ def _copies_manifest(environ: Environ) -> bool:
 
 
 def _copies_tags(environ: Environ) -> bool:
-    """Whether the target gets the tags of the source."""
+    """Returns whether the target gets the tags of the source."""
     s3: S3Request | None = environ.get(keys.S3_REQUEST)
     if s3 is not None:
         return s3.headers.get("HTTP_X_AMZ_TAGGING_DIRECTIVE") != "REPLACE"
     return not is_true(environ.get("HTTP_X_FRESH_METADATA"))
 
 
-def _other(environ: Environ, key: str, account: str) -> _Name:
-    """The object a header names: [/]container/object, percent-encoded or not. Raises _Refused."""
+def _name_in_header(environ: Environ, key: str, account: str) -> _Name:
+    """Parses a header that names an object as [/]container/object, optionally percent-encoded. Raises _Refused."""
     name, account_key = title(header_name(key)), f"{key}_ACCOUNT"
     try:
         if account_key in environ:
@@ -250,34 +251,37 @@ def _other(environ: Environ, key: str, account: str) -> _Name:
     return _Name(account, found.container, found.obj)
 
 
-def _lay_under(put: Environ, source: dict[str, str], *, is_fresh: bool) -> None:
-    """Give the target the headers of the source that the client did not send; is_fresh: only those of the system."""
+def _merge_source_headers(put: Environ, source: dict[str, str], *, is_fresh: bool) -> None:
+    """Adds the source's headers that the client did not send.
+
+    is_fresh: Copy only the content type, system metadata and symlink headers.
+    """
     if not put.get("CONTENT_TYPE") and "content-type" in source:
         put["CONTENT_TYPE"] = source["content-type"]
     for name, value in source.items():
         if name in _NOT_COPIED or name.startswith(_NOT_COPIED_PREFIXES):
             continue
         if name.startswith("x-object-meta-"):
-            # S3 takes longer values than the cluster's limit.
+            # S3 accepts longer values than the cluster's limit.
             put[keys.META_VALUE_LENGTH] = max(len(value), put.get(keys.META_VALUE_LENGTH, 0))
         if not is_fresh or name.startswith(_SYSMETA) or name in _LINK:
             put.setdefault(environ_key(name), value)
 
 
 def _is_plain(source: SubResponse) -> bool:
-    """Whether the source's Etag is the MD5 of the body that comes."""
+    """Returns whether the source's ETag is the MD5 of the response body."""
     headers = source.headers
-    is_made_up = "x-static-large-object" in headers or "x-object-manifest" in headers
-    return source.status == HTTPStatus.OK and not is_made_up and len(headers.get("etag", "")) == 32
+    is_large_object = "x-static-large-object" in headers or "x-object-manifest" in headers
+    return source.status == HTTPStatus.OK and not is_large_object and len(headers.get("etag", "")) == 32
 
 
-def _shown(source: _Name, answer: SubResponse, put: Environ) -> list[tuple[str, str]]:
-    """Headers of the answer to a copy that the answer to a PUT does not have."""
+def _copy_headers(source: _Name, response: SubResponse, put: Environ) -> list[tuple[str, str]]:
+    """Returns the response headers that a copy has in addition to those of a PUT."""
     headers = [("X-Copied-From-Account", quoted(source.account)), ("X-Copied-From", source.shown)]
-    modified = answer.headers.get("last-modified")
+    modified = response.headers.get("last-modified")
     if modified:
         headers.append(("X-Copied-From-Last-Modified", modified))
-    version = answer.headers.get("x-object-version-id", "null")
+    version = response.headers.get("x-object-version-id", "null")
     if version != "null":
         headers.append(("X-Copied-From-Version-Id", version))
     for key, value in put.items():
@@ -287,7 +291,7 @@ def _shown(source: _Name, answer: SubResponse, put: Environ) -> list[tuple[str, 
 
 
 def _with_copy_allowed(start_response: StartResponse) -> StartResponse:
-    """OPTIONS of an object: the proxy below does not know COPY."""
+    """Wraps start_response to add COPY, which the proxy does not implement, to the methods in an OPTIONS response."""
 
     def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
         if not is_success(int(status[:3])):

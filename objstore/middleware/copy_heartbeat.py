@@ -1,7 +1,7 @@
-"""?heartbeat=on of a copy: 202 at once, a blank now and then while the copy runs, at the end a report of its answer.
+"""The ?heartbeat=on mode of a copy, which keeps the connection open through gateways and clients with short timeouts.
 
-Proxies and clients with short patience then keep the connection. The real status stands in the report, as
-`Response Status`, in JSON or in lines of text.
+The response starts immediately with 202, continues with a space at intervals while the copy runs, and ends with a
+report in JSON or plain text. The actual status is the report's `Response Status`.
 """
 
 from __future__ import annotations
@@ -32,8 +32,12 @@ def report_type(environ: Environ) -> str:
 
 
 class CopyReport:
-    """The report of a copy that is still to run. write: carries it out; abandon: called instead when nobody ever reads
-    this. shown: headers of a success."""
+    """The heartbeat response of a copy that has not run yet.
+
+    write: Performs the copy.
+    abandon: Called instead of `write` if the response body is never read.
+    shown: Additional headers to report on success.
+    """
 
     def __init__(
         self,
@@ -53,12 +57,12 @@ class CopyReport:
 
     def _run(self) -> bytes:
         try:
-            answer = self._write()
+            result = self._write()
             # The gatekeeper removes the cluster's own headers from responses, but it cannot see them in this body.
-            headers = [pair for pair in answer.header_list if not is_private(pair[0])]
-            headers += self._shown if answer.is_success else []
-            return self._report(answer.status_line, headers, answer.read(_BODY_BYTES))
-        except Exception as error:  # The request boundary: 202 has been sent, and the catch_errors filter is past.
+            headers = [pair for pair in result.header_list if not is_private(pair[0])]
+            headers += self._shown if result.is_success else []
+            return self._report(result.status_line, headers, result.read(_BODY_BYTES))
+        except Exception as error:  # The 202 has been sent, so the catch_errors filter can no longer handle this.
             response = error_response(error)
             if response is None:
                 _log.exception("a copy under way failed")
@@ -67,8 +71,8 @@ class CopyReport:
 
     def _report(self, status: str, headers: list[tuple[str, str]], body: bytes) -> bytes:
         text = body.decode("utf-8", "replace")
-        facts = {"Response Status": status, "Response Body": text, **dict(headers)}
+        fields = {"Response Status": status, "Response Body": text, **dict(headers)}
         if self._type == _JSON:
-            return json.dumps({**facts, "Errors": []}).encode()
-        lines = [f"{name}: {facts[name]}\n" for name in sorted(facts)]
+            return json.dumps({**fields, "Errors": []}).encode()
+        lines = [f"{name}: {fields[name]}\n" for name in sorted(fields)]
         return ("".join(lines) + "Errors:\n").encode("utf-8", "replace")

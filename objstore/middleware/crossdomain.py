@@ -1,4 +1,4 @@
-"""crossdomain: GET /crossdomain.xml, which tells Flash and its like which sites may use this cluster."""
+"""The crossdomain filter, which serves /crossdomain.xml. It tells Flash and similar clients which sites have access."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Crossdomain:
         self._body = _FRAME.format(settings.cross_domain_policy).encode()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        # A signed request asks for an object of this name in a bucket that its host names.
+        # A signed request is an S3 request for an object of this name, in the bucket that the host names.
         if environ["PATH_INFO"] == PATH and environ["REQUEST_METHOD"] == "GET" and not is_signed(environ):
             return Response(HTTPStatus.OK, {"content-type": "application/xml"}, self._body)(environ, start_response)
         return self._app(environ, start_response)

@@ -1,9 +1,11 @@
-"""dlo: dynamic large objects. An object with X-Object-Manifest: container/prefix reads as everything whose name in that
-container begins so, in the order of the listing. See doc/formats/objects.md.
+"""The dlo filter, which serves dynamic large objects. See doc/formats/objects.md.
 
-What the object is made of is decided by each request anew. The listing and the segments are read with the client's
-rights, never with those that let it read the manifest alone (CVE-2015-5223). A listing longer than a page is streamed
-as it is found: then nobody knows its length and ETag, and a Range is ignored.
+An object with X-Object-Manifest: container/prefix reads as the concatenation of all objects with that prefix in that
+container, in listing order. Each request lists the segments again.
+
+The listing and the segments are read with the client's own permissions, never with an authorization that covered only
+the manifest (CVE-2015-5223). If the listing is longer than one page, the segments are streamed as they are listed. The
+length and the ETag are then unknown, and Range is ignored.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ _READABLE = frozenset(
         HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
     }
 )
-_LOOKS_AT_ONCE = 10
+_HEAD_CONCURRENCY = 10
 
 
 @dataclass(frozen=True)
@@ -61,7 +63,7 @@ class DloSettings(Settings):
 
 @dataclass(frozen=True, slots=True)
 class _Segment:
-    """path: a WSGI string; etag: without quotes."""
+    """A listed segment. `path` is a WSGI string, and `etag` has no quotes."""
 
     path: str
     etag: str
@@ -69,7 +71,7 @@ class _Segment:
 
 
 class _NoListing(Exception):
-    """The listing of the segments is refused or cannot be had; `answer` says why."""
+    """The listing of the segments was denied or failed. `answer` is the response to the listing request."""
 
     def __init__(self, answer: SubResponse) -> None:
         super().__init__(answer.status_line)
@@ -77,7 +79,7 @@ class _NoListing(Exception):
 
 
 class _Segments:
-    """The segments of one request, a page at a time. root: /version/account/container, text."""
+    """A paged listing of the segments for one request. `root` is /version/account/container, as text."""
 
     def __init__(self, app: WSGIApp, environ: Environ, root: str, prefix: str, page_rows: int) -> None:
         self._app = app
@@ -88,19 +90,19 @@ class _Segments:
         self._marker = ""
 
     def next_page(self) -> tuple[list[_Segment], bool]:
-        """(segments, whether there may be more). Raises _NoListing, SegmentFailed."""
+        """Returns (segments, whether more may follow). Raises _NoListing or SegmentFailed."""
         query = f"format=json&prefix={quote(self._prefix)}&marker={quote(self._marker)}"
         child = child_environ(self._environ, "GET", wsgi_of(self._root), source=SOURCE, query=query)
-        answer = call(self._app, child)
-        if answer.status == HTTPStatus.NO_CONTENT:
-            answer.discard()
+        result = call(self._app, child)
+        if result.status == HTTPStatus.NO_CONTENT:
+            result.discard()
             return [], False
-        if not is_json_listing(answer):
-            raise _NoListing(answer)
-        rows = [row for row in json.loads(answer.read(LISTING_BYTES_MAX)) if "name" in row]
+        if not is_json_listing(result):
+            raise _NoListing(result)
+        rows = [row for row in json.loads(result.read(LISTING_BYTES_MAX)) if "name" in row]
         if rows:
             self._marker = rows[-1]["name"]
-        return several(_LOOKS_AT_ONCE, self._segment, rows) if _has_links(rows) else [
+        return several(_HEAD_CONCURRENCY, self._segment, rows) if _has_links(rows) else [
             self._segment(row) for row in rows
         ], len(rows) >= self._page_rows
 
@@ -123,12 +125,12 @@ class _Segments:
         return _Segment(path, etag, row["bytes"])
 
     def _target(self, path: str) -> _Segment:
-        """Of a symlink whose listing does not say what it leads to."""
-        answer = call(self._app, child_environ(self._environ, "HEAD", path, source=SOURCE))
-        answer.discard()
-        headers = answer.headers
-        if answer.status != HTTPStatus.OK:
-            raise SegmentFailed(path, f"answered with {answer.status_line}")
+        """Resolves a symlink whose listing row does not include the ETag and size of its target."""
+        result = call(self._app, child_environ(self._environ, "HEAD", path, source=SOURCE))
+        result.discard()
+        headers = result.headers
+        if result.status != HTTPStatus.OK:
+            raise SegmentFailed(path, f"answered with {result.status_line}")
         return _Segment(path, headers.get("etag", "").strip('"'), int(headers.get("content-length", "0")))
 
 
@@ -138,7 +140,7 @@ def _has_links(rows: list[dict[str, Any]]) -> bool:
 
 class Dlo:
     def __init__(self, app: WSGIApp, settings: DloSettings, page_rows: int) -> None:
-        """page_rows: what a full page of a container's listing holds."""
+        """page_rows: The number of rows in a full page of a container listing."""
         self._app = app
         self._settings = settings
         self._page_rows = page_rows
@@ -157,23 +159,23 @@ class Dlo:
         return self._app(environ, start_response)
 
     def _read(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        answer = call(self._app, environ)
-        value = _manifest_of(answer.header_list)
+        result = call(self._app, environ)
+        value = _manifest_of(result.header_list)
         names = _names(value) if value else None
-        if names is None or answer.status not in _READABLE or _wants_manifest(environ):
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        answer.close()
-        if answer.status != HTTPStatus.OK:
-            # What a condition or a range made of the manifest itself says nothing of the whole.
-            answer = call(self._app, {**plain_get(environ), "REQUEST_METHOD": "HEAD"})
-            answer.discard()
-        response = self._answer(environ, path, answer, names)
+        if names is None or result.status not in _READABLE or _wants_manifest(environ):
+            start_response(result.status_line, result.header_list)
+            return result.body
+        result.close()
+        if result.status != HTTPStatus.OK:
+            # The condition or range was evaluated against the manifest, not against the large object.
+            result = call(self._app, {**plain_get(environ), "REQUEST_METHOD": "HEAD"})
+            result.discard()
+        response = self._respond(environ, path, result, names)
         return response(environ, start_response)
 
-    def _answer(self, environ: Environ, path: ClientPath, answer: SubResponse, names: tuple[str, str]) -> Response:
+    def _respond(self, environ: Environ, path: ClientPath, result: SubResponse, names: tuple[str, str]) -> Response:
         container, prefix = names
-        root = f"/{path.version}/{account_of(answer, path)}/{container}"
+        root = f"/{path.version}/{account_of(result, path)}/{container}"
         segments = _Segments(self._app, environ, root, prefix, self._page_rows)
         try:
             first, has_more = segments.next_page()
@@ -183,37 +185,37 @@ class Dlo:
         except SegmentFailed as error:
             return conflict(error)
         if has_more:
-            return self._streamed(environ, answer, segments.rest(first))
-        large = self._large(environ, answer, first)
+            return self._streamed(environ, result, segments.rest(first))
+        large = self._large(environ, result, first)
         response = condition_failure(environ, large)
         if response is None and environ["REQUEST_METHOD"] == "HEAD":
             return Response(HTTPStatus.OK, {**large.headers, "content-length": str(large.size)})
         return response or _body(environ, large)
 
-    def _large(self, environ: Environ, answer: SubResponse, segments: list[_Segment]) -> LargeObject:
+    def _large(self, environ: Environ, result: SubResponse, segments: list[_Segment]) -> LargeObject:
         text = "".join([segment.etag for segment in segments])
         etag = hashlib.md5(text.encode(), usedforsecurity=False).hexdigest()
-        headers = {**_kept(answer.headers), "etag": f'"{etag}"'}
+        headers = {**_kept(result.headers), "etag": f'"{etag}"'}
         source = SegmentSource(self._app, environ, SOURCE)
         size = sum(segment.size for segment in segments)
-        return LargeObject(headers, etag, size, lambda span: _parts(segments, span), source, self._pace())
+        return LargeObject(headers, etag, size, lambda span: _parts(segments, span), source, self._rate_limiter())
 
-    def _streamed(self, environ: Environ, answer: SubResponse, segments: Iterator[_Segment]) -> Response:
-        """Of a listing that nobody has seen the end of."""
-        headers = {name: value for name, value in _kept(answer.headers).items() if name != "etag"}
+    def _streamed(self, environ: Environ, result: SubResponse, segments: Iterator[_Segment]) -> Response:
+        """Returns the response for an object whose listing has more than one page."""
+        headers = {name: value for name, value in _kept(result.headers).items() if name != "etag"}
         source = SegmentSource(self._app, environ, SOURCE)
         large = LargeObject(headers, "", 0, lambda span: iter(()), source)
         response = condition_failure(environ, large)
         if response is not None or environ["REQUEST_METHOD"] == "HEAD":
             return response or Response(HTTPStatus.OK, headers, iter(()))
-        body = SegmentBody(_whole_parts(segments), source, self._pace())
+        body = SegmentBody(_whole_parts(segments), source, self._rate_limiter())
         try:
             body.begin()
         except SegmentFailed as error:
             return conflict(error)
         return Response(HTTPStatus.OK, headers, body)
 
-    def _pace(self) -> Pace:
+    def _rate_limiter(self) -> Pace:
         settings = self._settings
         return Pace(
             settings.rate_limit_under_size, settings.rate_limit_after_segment, settings.rate_limit_segments_per_sec
@@ -225,7 +227,7 @@ def _body(environ: Environ, large: LargeObject) -> Response:
     specs = ranges.parse(request.header("range"))
     applies = range_applies(request.header("if-range"), large.etag, large.modified_s or 0)
     if specs is None or len(specs) > 1 or not applies:
-        # Several ranges of a dynamic object are answered with all of it, as Swift does.
+        # As in Swift, a request for several ranges gets the whole object.
         return whole(large)
     spans = ranges.resolve(specs, large.size)
     if spans is None:
@@ -254,7 +256,7 @@ def _whole_parts(segments: Iterator[_Segment]) -> Iterator[Part]:
 
 
 def _manifest_of(headers: list[tuple[str, str]]) -> str | None:
-    """X-Object-Manifest of an answer. Runs for every GET: the proxy's names are in title case."""
+    """Returns X-Object-Manifest of a response. This runs for every GET, so the proxy's title case is tried first."""
     for name, value in headers:
         if len(name) == 17 and (name == _HEADER_TITLE or name.lower() == _HEADER):
             return value
@@ -262,7 +264,7 @@ def _manifest_of(headers: list[tuple[str, str]]) -> str | None:
 
 
 def _names(value: str) -> tuple[str, str] | None:
-    """(container, prefix) of a header's value, as text; None when it is no such thing."""
+    """Parses X-Object-Manifest into (container, prefix), as text. Returns None if the value is invalid."""
     try:
         text = text_of(unquote(value, encoding="latin-1")).removeprefix("/")
     except BadRequest:

@@ -1,8 +1,12 @@
-"""domain_remap: container.account.storage.example/object and account.storage.example/container/object, for sites whose
-address should say nothing of /v1/AUTH_….
+"""The domain_remap filter, which maps host names to paths so that the URLs of a site need no /v1/AUTH_….
 
-Host names have neither case nor underscores: AUTH-acct and auth-acct mean the account AUTH_acct, by the configured
-reseller prefixes. Whatever else a host name cannot hold is percent-encoded, as in a path: caf%C3%A9.auth-acct.
+    container.account.storage.example/object
+    account.storage.example/container/object
+
+Host names have neither case nor underscores, so the configured reseller prefixes are used to map AUTH-acct and
+auth-acct to the account AUTH_acct. Other characters that a host name cannot contain are percent-encoded as in a path:
+caf%C3%A9.auth-acct.
+
 Source: Swift admin guide, "Domain remap".
 """
 
@@ -69,7 +73,7 @@ class DomainRemap:
         environ["PATH_INFO"] = "/".join(parts) + (path if path.startswith("/") else f"/{path}")
 
     def _account(self, label: str) -> str | None:
-        """The account that a label of a host name means; None where it is not one of ours."""
+        """Returns the account for a label of a host name, or None if it has no known prefix and there is no default."""
         parts = _FIRST_DASH.split(label, maxsplit=1)
         if len(parts) == 2 and parts[0].lower() in self._prefixes:
             return f"{self._prefixes[parts[0].lower()]}_{parts[1]}"

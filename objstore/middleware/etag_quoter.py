@@ -1,8 +1,8 @@
-"""etag_quoter: Etags in quotes, as RFC 9110 8.8.3 has them, for accounts and containers that want that.
+"""The etag_quoter filter, which quotes ETags as RFC 9110 8.8.3 requires, for accounts and containers that enable it.
 
-    X-Account-Rfc-Compliant-Etags, X-Container-Rfc-Compliant-Etags    true, false or nothing: then what is above counts
+    X-Account-Rfc-Compliant-Etags, X-Container-Rfc-Compliant-Etags    true, false, or empty to inherit
 
-Swift's clients know Etags without quotes, so it is off unless an owner, or the cluster, says otherwise.
+Swift clients expect unquoted ETags, so quoting is off unless the container, the account or the cluster enables it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class EtagQuoter:
         path = client_path_of(environ)
         if path is not None and path.account is not None:
             if path.obj is None:
-                _take(environ, _KINDS[path.container is not None])
+                _convert_header(environ, _KINDS[path.container is not None])
                 start_response = _showing(start_response, _KINDS[path.container is not None].lower())
             elif self._quotes(environ, path):
                 start_response = _quoting(start_response)
@@ -44,13 +44,13 @@ class EtagQuoter:
 
     def _quotes(self, environ: Environ, path: ClientPath) -> bool:
         infos = environ[INFO]
-        said = infos.container(environ, path.account, path.container).sysmeta.get(_KEY)
-        said = said or infos.account(environ, path.account).sysmeta.get(_KEY)
-        return is_true(said) if said else self._default
+        flag = infos.container(environ, path.account, path.container).sysmeta.get(_KEY)
+        flag = flag or infos.account(environ, path.account).sysmeta.get(_KEY)
+        return is_true(flag) if flag else self._default
 
 
-def _take(environ: Environ, kind: str) -> None:
-    """Move what the owner sets to where it is kept."""
+def _convert_header(environ: Environ, kind: str) -> None:
+    """Converts the client's header to the system metadata that stores it."""
     value = environ.pop(f"HTTP_X_{kind}_RFC_COMPLIANT_ETAGS", None)
     if value is not None and environ["REQUEST_METHOD"] in ("PUT", "POST"):
         environ[f"HTTP_X_{kind}_SYSMETA_RFC_COMPLIANT_ETAGS"] = str(is_true(value)) if value else ""
@@ -60,15 +60,15 @@ def _showing(start_response: StartResponse, kind: str) -> StartResponse:
     kept, shown = f"x-{kind}-sysmeta-{_KEY}", f"X-{kind.title()}-Rfc-Compliant-Etags"
 
     def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
-        said = [(shown, value) for name, value in headers if name.lower() == kept]
-        return start_response(status, headers + said, *exc_info)
+        flag = [(shown, value) for name, value in headers if name.lower() == kept]
+        return start_response(status, headers + flag, *exc_info)
 
     return start
 
 
 def _quoting(start_response: StartResponse) -> StartResponse:
     def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
-        # The filter for large objects quotes their Etags by itself; that of a manifest's own text stays as it is.
+        # The slo filter quotes the ETag of a large object itself. The ETag of a raw manifest stays unquoted.
         if not any(name.lower() == "x-static-large-object" for name, _ in headers):
             headers = [(name, _quoted(value) if name.lower() == "etag" else value) for name, value in headers]
         return start_response(status, headers, *exc_info)

@@ -1,11 +1,14 @@
-"""formpost: a form in a browser uploads files, without JavaScript and without the user's secrets.
+"""The formpost filter, which lets a browser form upload files without JavaScript and without the user's credentials.
 
-    POST /v1/account/container[/prefix], multipart/form-data, with the fields
-        [redirect] max_file_size max_file_count expires signature [x_delete_at | x_delete_after]    and then files
+    POST /v1/account/container[/prefix], multipart/form-data, with these fields followed by the files:
+        [redirect] max_file_size max_file_count expires signature [x_delete_at | x_delete_after]
 
-The signature is over path, redirect, max_file_size, max_file_count and expires, with a key of the account or of the
-container (as for temporary URLs). Each file becomes the object <prefix><its name>. The answer is 201, or a redirect
-that says status and message; a form whose signature is no good is never redirected: nobody we know chose the address.
+The signature covers the path, redirect, max_file_size, max_file_count and expires. It is made with a key of the account
+or of the container, as for temporary URLs. Each file is stored as the object <prefix><file name>.
+
+The response is 201, or a redirect that carries the status and a message. A form with an invalid signature is never
+redirected, because its redirect URL was not chosen by a trusted party.
+
 Source: Swift API guide, "Form POST middleware".
 """
 
@@ -45,7 +48,7 @@ class FormpostSettings(Settings):
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The terms that a form was signed for. Sizes in bytes; expires in Unix seconds."""
+    """The terms of a form whose signature was verified. Sizes are in bytes, and `expires` is in Unix seconds."""
 
     redirect: str
     max_file_size: int
@@ -55,7 +58,7 @@ class Terms:
 
 
 class _Refused(Exception):
-    """The form is not (or no longer) carried out."""
+    """The form was rejected, either before the first upload or between uploads."""
 
     def __init__(self, status: int, why: str, redirect: str = "") -> None:
         super().__init__(why)
@@ -65,7 +68,7 @@ class _Refused(Exception):
 
 class Formpost:
     def __init__(self, app: WSGIApp, settings: FormpostSettings, now: Callable[[], float] = time.time) -> None:
-        """now: wall seconds."""
+        """now: Returns the wall-clock time in seconds."""
         self._app = app
         self._digests = frozenset(settings.allowed_digests)
         self._now = now
@@ -84,9 +87,9 @@ class Formpost:
         try:
             response = self._upload(environ, path)
         except _Refused as refused:
-            response = _answer(refused.redirect, refused.status, str(refused))
+            response = _form_response(refused.redirect, refused.status, str(refused))
         except FormError as error:
-            response = _answer("", HTTPStatus.BAD_REQUEST, str(error))
+            response = _form_response("", HTTPStatus.BAD_REQUEST, str(error))
         return response(environ, start_response)
 
     def _upload(self, environ: Environ, path: ClientPath) -> Response:
@@ -103,10 +106,10 @@ class Formpost:
             file = form.next_file()
         if not count:
             raise _Refused(HTTPStatus.BAD_REQUEST, "no files to process", terms.redirect)
-        return _answer(terms.redirect, status, "")
+        return _form_response(terms.redirect, status, "")
 
     def _terms(self, environ: Environ, path: ClientPath, fields: dict[str, str]) -> Terms:
-        """The terms that the form's signature covers; marks the uploads as authorized. Raises _Refused."""
+        """Verifies the signature, marks the uploads as authorized and returns the terms. Raises _Refused."""
         expires, count = _number(fields, "expires", missing=0), _number(fields, "max_file_count")
         size = _number(fields, "max_file_size", missing=0)
         if expires < self._now():
@@ -121,7 +124,7 @@ class Formpost:
         return Terms(fields.get("redirect", ""), size, count, expires, tuple(_delete_headers(fields)))
 
     def _store(self, environ: Environ, form: Form, file: File, terms: Terms) -> int:
-        """Upload one file; the status of its PUT. Raises _Refused when it fails."""
+        """Uploads one file and returns the status of its PUT. Raises _Refused if the upload fails."""
         content = _Content(form, terms.max_file_size)
         name = wsgi_of(file.name)
         put = child_environ(
@@ -133,20 +136,22 @@ class Formpost:
             put["HTTP_CONTENT_ENCODING"] = wsgi_of(file.content_encoding)
         put["HTTP_TRANSFER_ENCODING"] = "chunked"
         put["wsgi.input"] = IteratorInput(content)
-        answer = call(self._app, put)
-        answer.discard()
+        response = call(self._app, put)
+        response.discard()
         if content.is_too_large:
             raise _Refused(HTTPStatus.BAD_REQUEST, "max_file_size exceeded", terms.redirect)
         if content.failure is not None:
             raise content.failure
-        if not is_success(answer.status):
-            raise _Refused(answer.status, reason(answer.status), terms.redirect)
-        return answer.status
+        if not is_success(response.status):
+            raise _Refused(response.status, reason(response.status), terms.redirect)
+        return response.status
 
 
 class _Content:
-    """The pieces of a file. What ends them early looks to the filters below like a client that left, so that nothing
-    is stored."""
+    """The content of an uploaded file, in pieces.
+
+    An error that ends the content early is raised as a client disconnect, so that the filters below store nothing.
+    """
 
     def __init__(self, form: Form, most: int) -> None:
         self._form = form
@@ -166,7 +171,7 @@ class _Content:
 
 
 def _number(fields: dict[str, str], name: str, *, missing: int | None = None) -> int:
-    """missing: what a field that is not there means; None: that is an error."""
+    """Parses a numeric field. An absent field has the value `missing`, or is an error if `missing` is None."""
     if missing is not None and name not in fields:
         return missing
     text = fields.get(name, "").strip()
@@ -176,7 +181,7 @@ def _number(fields: dict[str, str], name: str, *, missing: int | None = None) ->
 
 
 def _delete_headers(fields: dict[str, str]) -> Iterable[tuple[str, str]]:
-    """These two are not signed, so they can only shorten the life of what is uploaded."""
+    """Yields the expiry headers. Their fields are not signed; they can only shorten the life of an upload."""
     for field, header in (("x_delete_at", "x-delete-at"), ("x_delete_after", "x-delete-after")):
         if fields.get(field):
             _number(fields, field)
@@ -184,12 +189,12 @@ def _delete_headers(fields: dict[str, str]) -> Iterable[tuple[str, str]]:
 
 
 def _joined(path: str, name: str) -> str:
-    """The URL's path and a file's name; under a container alone the name stands behind a slash."""
+    """Appends a file name to the URL path, with a slash between them if the path names only a container."""
     is_container = path.rstrip("/").count("/") == 3
     return f"{path.rstrip('/')}/{name}" if is_container else f"{path}{name}"
 
 
-def _answer(redirect: str, status: int, message: str) -> Response:
+def _form_response(redirect: str, status: int, message: str) -> Response:
     if not redirect:
         if status == HTTPStatus.UNAUTHORIZED:
             return unsigned(f"FormPost: {message}")

@@ -1,7 +1,7 @@
-"""A form that a browser sends: its fields, then its files, as they arrive. Parsing alone; nothing is asked or stored.
+"""A streaming parser for multipart/form-data (RFC 7578). It sends no requests and stores nothing.
 
-multipart/form-data (RFC 7578). Fields stand before the first file; what comes behind it is ignored, as the protocol of
-formpost says. Limits: a field of FIELD_BYTES, FIELDS of them, headers as the parser has them.
+The formpost protocol requires the fields to precede the first file, and ignores later fields. A form may have FIELDS
+parts, and a field may have FIELD_BYTES bytes. The underlying parser's own limits apply to headers.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ _BOUNDARY_BYTES = 70
 
 
 SIGNED = ("redirect", "max_file_size", "max_file_count", "expires")
-"""Fields, in the order in which they are signed behind the path."""
+"""The signed fields, in the order in which they follow the path in the signed message."""
 
 
 class FormError(Exception):
-    """The body is not a form that can be read; the text says why."""
+    """The body is not a valid form. The message gives the reason."""
 
 
 class FileTooLarge(Exception):
-    """A file is longer than the form allows."""
+    """A file is larger than the form allows."""
 
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """A file of the form. name: as the browser says, '' when none was chosen."""
+    """A file in a form. `name` is the file name that the browser sent, or '' if the user chose no file."""
 
     name: str
     content_type: str
@@ -43,24 +43,28 @@ class File:
 
 
 def signed_message(wsgi_path: str, fields: Mapping[str, str]) -> bytes:
-    """What the signature of a form is over. wsgi_path: /v1/account/container[/prefix]; fields: text."""
+    """Returns the message that a form's signature covers.
+
+    wsgi_path: /v1/account/container[/prefix], as a WSGI string.
+    fields: The form's fields, as text.
+    """
     signed = "\n".join([wsgi_path, *(wsgi_of(fields.get(name, "")) for name in SIGNED)])
     return signed.encode("latin-1", "replace")
 
 
 class Form:
-    """fields: complete once the first file is drawn, or none is left."""
+    """A form that is being received. `fields` is complete once next_file() has returned for the first time."""
 
     def __init__(self, body: RequestBody, content_type: str) -> None:
-        """Raises FormError for another type."""
+        """Raises FormError if the content type is not multipart/form-data with a boundary."""
         self.fields: dict[str, str] = {}
         self._parser = PushMultipartParser(_boundary(content_type), max_segment_count=FIELDS, header_charset="utf-8")
-        self._events = self._parsed(body)
+        self._events = self._parse(body)
         self._file: File | None = None
         self._is_open = False
 
     def next_file(self) -> File | None:
-        """The next file; what is left of the one before is passed over. Raises FormError."""
+        """Skips the rest of the current file and returns the next one, or None at the end. Raises FormError."""
         while self._is_open:
             self._data()
         for event in self._events:
@@ -68,11 +72,11 @@ class Form:
                 if event.filename is not None:
                     self._is_open = True
                     return File(event.filename, event.content_type or "", event.header("Content-Encoding") or "")
-                self._take_field(event)
+                self._read_field(event)
         return None
 
     def pieces(self, most: int) -> Iterator[bytes]:
-        """The content of the file just drawn. Raises FormError, or FileTooLarge past `most` bytes."""
+        """Yields the content of the current file. Raises FormError, or FileTooLarge after more than `most` bytes."""
         size = 0
         while self._is_open:
             piece = self._data()
@@ -89,7 +93,7 @@ class Form:
         self._is_open = False
         return b""
 
-    def _take_field(self, segment: MultipartSegment) -> None:
+    def _read_field(self, segment: MultipartSegment) -> None:
         value = b""
         for event in self._events:
             if not isinstance(event, (bytes, bytearray)):
@@ -102,8 +106,8 @@ class Form:
         except UnicodeDecodeError:
             raise FormError(f"the field {segment.name!r} is not UTF-8") from None
 
-    def _parsed(self, body: RequestBody) -> Iterator[MultipartSegment | bytearray | None]:
-        """A segment's head, pieces of its body, None at its end, and so on."""
+    def _parse(self, body: RequestBody) -> Iterator[MultipartSegment | bytearray | None]:
+        """Yields, for each part of the form, its headers, the pieces of its body, and then None."""
         parser = self._parser
         try:
             while not parser.closed:

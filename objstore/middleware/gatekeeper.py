@@ -1,9 +1,12 @@
-"""gatekeeper: the cluster's own headers and names stop here, in both directions.
+"""The gatekeeper filter, which stops internal headers and reserved names in both directions.
 
-A client may neither set nor see system metadata and what servers tell each other: a forged X-Container-Host would make
-an object server send its rows wherever the client likes (CVE-2026-50221). A client's
-X-Timestamp is moved aside, to where container sync looks for it. Names that hold NUL are the system's (A5.14). An
-encrypted object that nobody inside has decrypted is refused, not shown as it is stored.
+A client can neither set nor see system metadata or the headers that servers exchange. For example, a forged
+X-Container-Host would make an object server send its container updates to a host of the client's choice
+(CVE-2026-50221).
+
+A client's X-Timestamp is moved to a backend header, where container_sync reads it. Names that contain NUL are reserved
+for the system. An encrypted object that no inner filter has decrypted is refused instead of being returned as
+ciphertext.
 """
 
 from __future__ import annotations
@@ -30,8 +33,8 @@ _PRIVATE = re.compile(
     r"|x-container-(?:host|device|partition|root-db-state)\Z"
     r"|x-delete-at-(?:host|device|partition|container)\Z"
 )
-_SEALED = frozenset({"X-Object-Sysmeta-Crypto-Body-Meta", "X-Object-Transient-Sysmeta-Crypto-Meta"})
-"""Headers of encrypted objects, as the proxy writes them. The filter that decrypts leaves none of them."""
+_ENCRYPTION_HEADERS = frozenset({"X-Object-Sysmeta-Crypto-Body-Meta", "X-Object-Transient-Sysmeta-Crypto-Meta"})
+"""The headers of encrypted objects, as the proxy spells them. The encryption filter removes all of them."""
 _NO_DECRYPTION = "This object is encrypted, and this proxy has no filter that decrypts it."
 _log = logging.getLogger("objstore.gatekeeper")
 _ALLOW_RESERVED = "HTTP_X_ALLOW_RESERVED_NAMES"
@@ -53,7 +56,7 @@ class GatekeeperSettings(Settings):
 
 @lru_cache(maxsize=4096)
 def is_private(name: str) -> bool:
-    """Whether a header, in any case, is the cluster's own."""
+    """Returns whether a header is internal to the cluster. The name may be in any case."""
     return _PRIVATE.match(name.lower()) is not None
 
 
@@ -83,7 +86,7 @@ class Gatekeeper:
 
         def start_clean(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             for name, _ in headers:
-                if name in _SEALED:
+                if name in _ENCRYPTION_HEADERS:
                     refused.extend(page(HTTPStatus.NOT_IMPLEMENTED, _NO_DECRYPTION)(environ, start_response))
                     return None
             return start_response(status, [pair for pair in headers if not is_private(pair[0])], *exc_info)

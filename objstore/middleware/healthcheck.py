@@ -1,6 +1,6 @@
-"""healthcheck: /healthcheck answers OK while this process answers at all, for load balancers (A5.18).
+"""The healthcheck filter, for load balancers. /healthcheck returns OK as long as the process serves requests.
 
-Any method will do: HAProxy asks with OPTIONS unless told otherwise.
+Every method is accepted, because HAProxy uses OPTIONS by default.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ class Healthcheck:
         self._disable_path = settings.disable_path
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        # A signed request asks for an object of this name in a bucket that its host names.
+        # A signed request is an S3 request for an object of this name, in the bucket that the host names.
         if environ["PATH_INFO"] != _PATH or is_signed(environ):
             return self._app(environ, start_response)
         if self._disable_path and os.path.exists(self._disable_path):
-            answer = Response(HTTPStatus.SERVICE_UNAVAILABLE, {"content-type": "text/plain"}, b"DISABLED BY FILE")
+            response = Response(HTTPStatus.SERVICE_UNAVAILABLE, {"content-type": "text/plain"}, b"DISABLED BY FILE")
         else:
-            answer = Response(HTTPStatus.OK, {"content-type": "text/plain"}, b"OK")
-        return answer(environ, start_response)
+            response = Response(HTTPStatus.OK, {"content-type": "text/plain"}, b"OK")
+        return response(environ, start_response)
 
 
 @reads(HealthcheckSettings)

@@ -1,6 +1,6 @@
-"""Refuses requests that come from another cluster or are meant for another server (wire/identity.py).
+"""A check that refuses requests from another cluster or meant for another server (wire/identity.py).
 
-The gate wraps the whole pipeline of every storage server (cli/serve.py), so it covers every method, including
+The check wraps the whole pipeline of every storage server (cli/serve.py), so it covers every method, including
 REPLICATE, SSYNC and the upgrade to the TIMES line protocol. Whether the right drive is mounted is checked where drives
 are opened (ring/drive_guard.py).
 
@@ -98,10 +98,12 @@ class IdentityGate:
 
 
 def _is_for_another_server(address: str, environ: Environ, places: Places) -> bool:
-    """address: what the caller dialled, which is none of this server's addresses in the rings.
+    """Returns whether the rings show that a request was meant for another server.
 
-    That alone proves nothing: a server behind address translation does not find itself in the rings, and a server that
-    listens on all interfaces may not know all of its addresses."""
+    address: The address that the caller dialled, which is not one of this server's addresses in the rings. That alone
+    proves nothing: a server behind address translation does not find itself in the rings, and a server that listens on
+    all interfaces may not know all of its addresses.
+    """
     if address in places.of_other_kinds:
         return True
     device = environ["PATH_INFO"][1:].partition("/")[0]

@@ -1,11 +1,14 @@
-"""list_endpoints: on which servers an account, a container or an object lies, for programs that go to the data.
+"""The list_endpoints filter, which returns the replica URLs of an account, container or object, for data locality.
 
     GET /endpoints/[v1/]account[/container[/object]]    ["http://ip:port/device/partition/account/…", …]
     GET /endpoints/v2/account[/container[/object]]      {"endpoints": [the same], "headers": {…}}
 
-The headers of v2 have to be sent along: they name the storage policy. Where something would lie is told whether it is
-there or not; only an object needs its container, which has the policy. The addresses of servers are nobody else's
-business: only this machine and reseller administrators are answered. Source: Swift's documentation of the middleware.
+The headers of v2 name the storage policy and must be sent with requests to the endpoints. The item does not have to
+exist, but an object's container must, because it determines the policy.
+
+Server addresses are confidential, so only local clients and reseller administrators are served.
+
+Source: Swift's documentation of the middleware.
 """
 
 from __future__ import annotations
@@ -34,12 +37,13 @@ _IS_VERSION = re.compile(r"v[0-9]+(\.[0-9]+)?").fullmatch
 _V1, _V2 = ("v1", "v1.0"), ("v2", "v2.0")
 
 RingOf = Callable[[str], Ring]
-"""By the name of its file without .ring.gz. Raises RingFileError."""
+"""Returns a ring by its file name without .ring.gz. Raises RingFileError."""
 
 
 @dataclass(frozen=True)
 class ListEndpointsSettings(Settings):
-    """Tells programs that run beside the data where it lies; answers this machine and reseller administrators only."""
+    """Reports which servers store an account, container or object, for programs that run close to the data. Only local
+    clients and reseller administrators are served."""
 
     list_endpoints_path: str = setting("/endpoints/", text, "The path at which it answers.")
 
@@ -55,11 +59,11 @@ class ListEndpoints:
         path: str = environ["PATH_INFO"]
         if not path.startswith(self._root + "/"):
             return self._app(environ, start_response)
-        answer = refusal(environ) or self._answer(environ, path[len(self._root) :])
-        return answer(environ, start_response)
+        response = refusal(environ) or self._respond(environ, path[len(self._root) :])
+        return response(environ, start_response)
 
-    def _answer(self, environ: Environ, rest: str) -> Response:
-        """rest: what follows the root, from its slash on."""
+    def _respond(self, environ: Environ, rest: str) -> Response:
+        """Returns the response for `rest`, the part of the path after the root, including its leading slash."""
         if environ["REQUEST_METHOD"] != "GET":
             return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is answered here.", {"allow": "GET"})
         first = rest.split("/", 2)[1]

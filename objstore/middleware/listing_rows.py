@@ -1,6 +1,6 @@
-"""Rows of container listings on their way out: what filters left in the etag column becomes keys of its own.
+"""The rewriting of container listings, which turns parameters that filters stored in the etag column into JSON keys.
 
-A listing without a filter's mark is handed on byte for byte: only a search in its text is paid.
+A listing that does not contain a filter's marker is passed on unchanged, at the cost of one substring search.
 """
 
 from __future__ import annotations
@@ -19,43 +19,45 @@ from objstore.http.subrequest import SubResponse, call
 def rewritten(
     app: WSGIApp, environ: Environ, start_response: StartResponse, mark: bytes, change: Callable[[Row], None]
 ) -> Iterable[bytes]:
-    """The answer to a container GET, with change() applied to each row when `mark` stands anywhere in the body. Of rows
-    that have been rewritten already it gets each."""
+    """Forwards a container GET, and applies change() to each row if `mark` occurs anywhere in the body.
+
+    If an inner filter has already parsed the rows, change() is always applied.
+    """
     takes_rows = environ.get(keys.TAKES_ROWS, False)
     environ[keys.TAKES_ROWS] = True
-    answer = call(app, environ)
+    response = call(app, environ)
     environ[keys.TAKES_ROWS] = takes_rows
-    if not is_json_listing(answer):
-        start_response(answer.status_line, answer.header_list)
-        return answer.body
-    if not isinstance(answer.body, ListingRows):
-        body = answer.read(LISTING_BYTES_MAX)
+    if not is_json_listing(response):
+        start_response(response.status_line, response.header_list)
+        return response.body
+    if not isinstance(response.body, ListingRows):
+        body = response.read(LISTING_BYTES_MAX)
         if mark not in body:
-            return _send(answer, body, start_response)
-        answer.body = ListingRows(json.loads(body))
-    rows = rows_of(answer)
+            return _send(response, body, start_response)
+        response.body = ListingRows(json.loads(body))
+    rows = rows_of(response)
     for row in rows:
         change(row)
-    return send_listing(answer, rows, environ, start_response)
+    return send_listing(response, rows, environ, start_response)
 
 
 def send_listing(
     answer: SubResponse, rows: list[Row], environ: Environ, start_response: StartResponse
 ) -> Iterable[bytes]:
-    """Answer as `answer` does, with these rows, to whoever asked with this environ."""
+    """Responds with the status and headers of `answer` and these rows, in the form that the environ accepts."""
     if not environ.get(keys.TAKES_ROWS):
         return _send(answer, json.dumps(rows).encode(), start_response)
     start_response(answer.status_line, _without_length(answer))
     return ListingRows(rows)
 
 
-def _send(answer: SubResponse, body: bytes, start_response: StartResponse) -> Iterable[bytes]:
-    start_response(answer.status_line, [*_without_length(answer), ("Content-Length", str(len(body)))])
+def _send(response: SubResponse, body: bytes, start_response: StartResponse) -> Iterable[bytes]:
+    start_response(response.status_line, [*_without_length(response), ("Content-Length", str(len(body)))])
     return (body,) if body else ()
 
 
-def _without_length(answer: SubResponse) -> list[tuple[str, str]]:
-    return [pair for pair in answer.header_list if pair[0].lower() != "content-length"]
+def _without_length(response: SubResponse) -> list[tuple[str, str]]:
+    return [pair for pair in response.header_list if pair[0].lower() != "content-length"]
 
 
 def is_json_listing(answer: SubResponse) -> bool:
@@ -63,7 +65,7 @@ def is_json_listing(answer: SubResponse) -> bool:
 
 
 def taken(row: Row, names: Iterable[str]) -> dict[str, str]:
-    """Take parameters out of a row's hash; those that were there."""
+    """Removes the named parameters from a row's hash, and returns those that were present."""
     text = row.get("hash")
     if not isinstance(text, str) or ";" not in text:
         return {}

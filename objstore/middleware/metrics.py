@@ -1,11 +1,12 @@
-"""metrics: GET /metrics, what this server has done and how its node is, for Prometheus.
+"""The metrics filter, which serves the server's request counts and the state of its node to Prometheus at /metrics.
 
-Storage servers answer it to everybody who may connect to them, as they do /recon. A proxy is reached by anybody:
-there it takes the cluster's metrics token, which every node derives from the hash secrets and nobody stores, or a user
-who administers every account. Where a request comes from says nothing: a gateway on this machine passes on anybody.
+Storage servers serve the path to every peer that may connect to them, like /recon. A proxy is public, so it requires
+the cluster's metrics token or the token of a reseller administrator. Every node derives the metrics token from the hash
+secrets, and it is not stored. The source address is not trusted, because a gateway on the same node forwards requests
+from any client.
 
-The filter stands outside of the auth filters, some of which let nobody pass without a token of theirs. Whose a user's
-token is, it therefore asks the pipeline behind it.
+The filter precedes the auth filters, some of which reject every request without one of their own tokens. To identify
+the user of a token, it sends a subrequest through them.
 """
 
 from __future__ import annotations
@@ -34,29 +35,29 @@ from objstore.runtime.exposition import Family
 
 PATH = "/metrics"
 DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS)
-"""Every metric there is."""
+"""The definitions of all metrics."""
 LOOK_WITHIN_S = 1.0
-"""Of the node; a drive that stalls must not keep the rest from being told. Prometheus waits ten seconds."""
+"""The timeout for reading the node's state, so that a stalled drive cannot block a scrape. Prometheus waits 10 s."""
 PAUSE_S = 0.001
 _TOKENS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN")
 _ANY_PATH = "/info"
-"""Of a request that passes through all filters and asks no server."""
+"""A path whose request passes through all filters but contacts no storage server."""
 
 
 def metrics_token(secrets: HashSecrets) -> str:
-    """The same on every node of a cluster. It opens nothing else."""
+    """Returns the token that grants access to /metrics and nothing else. It is the same on every node of a cluster."""
     return derived_key(b"metrics\0" + secrets.prefix + b"\0" + secrets.suffix).hex()
 
 
 class Report:
-    """The text of a scrape. counts: None where nothing is measured."""
+    """The renderer of the response to a scrape. `counts` is None if requests are not measured."""
 
     def __init__(self, counts: RequestCounts | None, node: NodeMetrics) -> None:
         self._counts = counts
         self._node = node
         self._threads = green.ThreadPool(1)
-        self._looking: green.Future | None = None
-        self._of_node: list[Family] = []
+        self._refreshing: green.Future | None = None
+        self._last_node_families: list[Family] = []
 
     def text(self) -> bytes:
         return exposition.text(self._families(), _let_others_run)
@@ -64,34 +65,34 @@ class Report:
     def _families(self) -> Iterator[Family]:
         if self._counts is not None:
             yield from self._counts.families(_let_others_run)
-        yield from self._looked()
+        yield from self._node_families()
 
-    def _looked(self) -> list[Family]:
-        """How the node is; while a drive stalls, how it was before, which a metric tells."""
-        if self._looking is None:
-            self._looking = green.Future()
-            green.spawn(self._look, self._looking)
+    def _node_families(self) -> list[Family]:
+        """Returns the node's metrics. While a drive stalls, returns the previous values, whose age a metric reports."""
+        if self._refreshing is None:
+            self._refreshing = green.Future()
+            green.spawn(self._refresh, self._refreshing)
         try:
-            self._looking.wait(LOOK_WITHIN_S)
+            self._refreshing.wait(LOOK_WITHIN_S)
         except green.TimedOut:
             pass
-        return self._of_node
+        return self._last_node_families
 
-    def _look(self, done: green.Future) -> None:
+    def _refresh(self, done: green.Future) -> None:
         try:
-            self._of_node = self._threads.run(self._node.families)
+            self._last_node_families = self._threads.run(self._node.families)
         finally:
-            self._looking = None
+            self._refreshing = None
             done.set()
 
 
 def _let_others_run() -> None:
-    """For long enough: a request needs several turns of the hub, and would wait for a step of ours in each."""
+    """Sleeps briefly. A bare yield is not enough: a request needs several hub iterations, and would wait in each."""
     green.sleep(PAUSE_S)
 
 
 class Metrics:
-    """may_see: whether an operator asks; None: whoever can connect is one."""
+    """The filter. `may_see` returns whether a request is an operator's. If it is None, every client is allowed."""
 
     def __init__(self, app: WSGIApp, report: Report, may_see: Callable[[Environ], bool] | None = None) -> None:
         self._app = app
@@ -99,12 +100,12 @@ class Metrics:
         self._may_see = may_see
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        # A signed request asks for a bucket of this name, which older releases let users make.
+        # A signed request is an S3 request for a bucket of this name, which older releases let users create.
         if environ["PATH_INFO"] != PATH or is_signed(environ):
             return self._app(environ, start_response)
-        return self._answer(environ)(environ, start_response)
+        return self._respond(environ)(environ, start_response)
 
-    def _answer(self, environ: Environ) -> Response:
+    def _respond(self, environ: Environ) -> Response:
         if self._may_see is not None and not self._may_see(environ):
             why = (
                 "Only for operators: with the token that objstore metrics prints, or that of a reseller administrator."
@@ -117,28 +118,29 @@ class Metrics:
 
 
 class Operators:
-    """Who may see a proxy's metrics. app: the pipeline behind, with the auth filters."""
+    """The check for access to a proxy's metrics. `app` is the rest of the pipeline, including the auth filters."""
 
     def __init__(self, app: WSGIApp, token: str) -> None:
         self._app = app
         self._authorization = f"Bearer {token}".encode()
 
     def __call__(self, environ: Environ) -> bool:
-        said = environ.get("HTTP_AUTHORIZATION", "").encode("latin-1", "replace")
-        return hmac.compare_digest(said, self._authorization) or self._is_reseller(environ)
+        given = environ.get("HTTP_AUTHORIZATION", "").encode("latin-1", "replace")
+        return hmac.compare_digest(given, self._authorization) or self._is_reseller(environ)
 
     def _is_reseller(self, environ: Environ) -> bool:
         if not any(key in environ for key in _TOKENS):
             return False
-        asked = child_environ(environ, "GET", _ANY_PATH, source="metrics")
-        call(self._app, asked).discard()
-        # The auth filter has left it there, whatever became of the request.
-        return asked.get(RESELLER) is True
+        probe = child_environ(environ, "GET", _ANY_PATH, source="metrics")
+        call(self._app, probe).discard()
+        # The auth filter sets this regardless of the response.
+        return probe.get(RESELLER) is True
 
 
 @dataclass(frozen=True)
 class MetricsSettings(Settings):
-    """Answers Prometheus at /metrics: for the token that `objstore metrics` prints, and for reseller administrators."""
+    """Serves Prometheus metrics at /metrics. Requests need the token that `objstore metrics` prints, or the token of a
+    reseller administrator."""
 
     enabled: bool = setting("yes", boolean, "no: the path is as unknown as any other.")
 

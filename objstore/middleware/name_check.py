@@ -1,6 +1,6 @@
-"""name_check: names that other tools trip over are refused where they would come into being.
+"""The name_check filter, which refuses to create names that cause problems for other tools.
 
-A name is that of the whole path, decoded. Reading and deleting what is there already is never refused.
+The rules apply to the whole decoded path. Reads and deletes of existing names are never refused.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class NameCheck:
 
 
 def _names(environ: Environ) -> Iterable[str]:
-    """The path, and where a COPY writes to. Raises InvalidName."""
+    """Yields the request path and, for a COPY, the destination. Raises InvalidName."""
     yield text_of(environ["PATH_INFO"])
     if environ["REQUEST_METHOD"] == "COPY" and "HTTP_DESTINATION" in environ:
         yield "/" + text_of(unquote(environ["HTTP_DESTINATION"], encoding="latin-1")).lstrip("/")

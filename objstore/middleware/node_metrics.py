@@ -1,8 +1,10 @@
-"""How a server's node is, as metrics: rings and the certificate of every server; of a storage server also its drives,
-its queues and the daemons of its kind.
+"""Metrics for the state of a server's node.
 
-Nothing is counted here: numbers of rows and items come from the recon cache, where daemons leave them. What is read are
-those small files, the space of each drive, and of a ring or a certificate that has changed its beginning.
+Every server reports its rings and its certificate. A storage server also reports its drives, its queues and the daemons
+of its kind.
+
+This module counts nothing itself: the counts come from the recon cache, which the daemons write. It reads only those
+small files, the free space of each drive, and the start of a ring or certificate file that has changed.
 """
 
 from __future__ import annotations
@@ -86,7 +88,7 @@ DEFINITIONS = (*OF_EVERY_SERVER, *OF_STORAGE_SERVERS)
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    """What a storage server has besides. kind: account, container or object."""
+    """The additional sources of a storage server's metrics. `kind` is account, container or object."""
 
     kind: str
     recon_cache: Path
@@ -94,7 +96,7 @@ class Storage:
 
 
 class NodeMetrics:
-    """certificate: a PEM file, None without TLS. storage: None for a proxy."""
+    """The collector of a node's metrics. `certificate` is a PEM file, or None without TLS. A proxy has no `storage`."""
 
     def __init__(self, swift_dir: Path, certificate: Path | None = None, storage: Storage | None = None) -> None:
         self._swift_dir = swift_dir
@@ -103,31 +105,31 @@ class NodeMetrics:
         self._known: dict[Path, tuple[tuple[int, ...], Any]] = {}
 
     def families(self) -> list[Family]:
-        """Blocks as long as a drive does. What cannot be read is missing."""
-        return [*self._of_every_server(), *(_of_storage(self._storage) if self._storage is not None else ())]
+        """Returns the current metrics, omitting those that cannot be read. A slow drive blocks the call."""
+        return [*self._common_families(), *(_storage_families(self._storage) if self._storage is not None else ())]
 
-    def _of_every_server(self) -> Iterator[Family]:
-        looked, build, rings, certificate = map(Family, OF_EVERY_SERVER)
-        looked.add(time.time())
+    def _common_families(self) -> Iterator[Family]:
+        last_seen, build, rings, certificate = map(Family, OF_EVERY_SERVER)
+        last_seen.add(time.time())
         build.add(1, __version__)
         for path in sorted(self._swift_dir.glob(f"*{_RING_SUFFIX}")):
-            version = self._unless_known(path, _ring_version)
+            version = self._read_cached(path, _ring_version)
             if version is not None:
                 rings.add(version, path.name.removesuffix(_RING_SUFFIX))
         if self._certificate is not None:
-            until_s = self._unless_known(self._certificate, _end_of_certificate)
+            until_s = self._read_cached(self._certificate, _certificate_expiry)
             if until_s is not None:
                 certificate.add(until_s)
-        yield from (looked, build, rings, certificate)
+        yield from (last_seen, build, rings, certificate)
 
-    def _unless_known(self, path: Path, look: Callable[[Path], T]) -> T | None:
-        """What look() finds in a file, as long as the file is the same."""
+    def _read_cached(self, path: Path, read: Callable[[Path], T]) -> T | None:
+        """Returns read(path), cached for as long as the file is unchanged, or None if the file is unreadable."""
         try:
             status = os.stat(path)
             signature = status.st_mtime_ns, status.st_size, status.st_ino
             known = self._known.get(path)
             if known is None or known[0] != signature:
-                known = self._known[path] = signature, look(path)
+                known = self._known[path] = signature, read(path)
         except OSError:
             return None
         found: T | None = known[1]
@@ -141,19 +143,19 @@ def _ring_version(path: Path) -> int | None:
         return None
 
 
-def _end_of_certificate(path: Path) -> float | None:
-    """Of the first one of a chain, which is the server's own."""
+def _certificate_expiry(path: Path) -> float | None:
+    """Returns the expiry of the first certificate in a chain, which is the server's own."""
     try:
         return x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc.timestamp()
     except ValueError:
         return None
 
 
-# Of a storage server
+# Storage servers
 
 
-def _of_storage(storage: Storage) -> Iterator[Family]:
-    yield from _of_drives(storage.disks, _recon(storage, "drive"))
+def _storage_families(storage: Storage) -> Iterator[Family]:
+    yield from _drive_families(storage.disks, _recon(storage, "drive"))
     known = _recon(storage, storage.kind)
     for definition, value in (
         (QUARANTINED, known.get(recon.QUARANTINED_ITEMS)),
@@ -164,20 +166,20 @@ def _of_storage(storage: Storage) -> Iterator[Family]:
         yield _one(PENDINGS, known.get("async_pending"))
         stats = known.get("object_updater_stats")
         yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
-    yield from _of_daemons(storage.kind, _recon(storage, recon.DAEMONS))
+    yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
 
 
-def _of_drives(disks: Disks, audit: Mapping[str, Any]) -> Iterator[Family]:
+def _drive_families(drives: Disks, audit: Mapping[str, Any]) -> Iterator[Family]:
     size, available, mounted, errors = map(Family, (DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS))
     with_errors = recon.drive_errors(audit)
     try:
-        usage = disks.usage()
+        usage = drives.usage()
     except OSError:
         usage = []
-    for disk in usage:
-        device = str(disk["device"])
-        mounted.add(bool(disk["mounted"]), device)
-        for family, value in ((size, disk["size"]), (available, disk["avail"])):
+    for drive in usage:
+        device = str(drive["device"])
+        mounted.add(bool(drive["mounted"]), device)
+        for family, value in ((size, drive["size"]), (available, drive["avail"])):
             if _is_number(value):
                 family.add(value, device)
         if with_errors is not None:
@@ -185,18 +187,19 @@ def _of_drives(disks: Disks, audit: Mapping[str, Any]) -> Iterator[Family]:
     yield from (size, available, mounted, errors)
 
 
-def _of_daemons(kind: str, known: Mapping[str, Any]) -> Iterator[Family]:
-    """Of several processes that share a daemon's disks: the one that began first, the longest time, and sums."""
+def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[Family]:
+    """Yields the daemon metrics. A daemon with several workers reports the earliest start, the longest pass, and
+    sums."""
     started, took, failures, done = map(Family, (PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE))
     by_daemon: dict[str, list[dict[str, Any]]] = {}
     for name, entry in known.items():
         if kind_of(name) == kind and isinstance(entry, dict):
             by_daemon.setdefault(name.partition(" #")[0], []).append(entry)
     for daemon, entries in by_daemon.items():
-        for family, key, together in ((started, "started", min), (took, "elapsed", max), (failures, "failures", sum)):
+        for family, key, combine in ((started, "started", min), (took, "elapsed", max), (failures, "failures", sum)):
             values = [entry[key] for entry in entries if _is_number(entry.get(key))]
             if values:
-                family.add(together(values), daemon)
+                family.add(combine(values), daemon)
         totals: dict[str, int] = {}
         for entry in entries:
             for result, count in _items(entry.get("totals")):
@@ -226,5 +229,5 @@ def _items(totals: object) -> Iterator[tuple[str, int]]:
 
 
 def _is_number(value: object) -> TypeGuard[float]:
-    """Not NaN or Infinity, which JSON as Python reads it has."""
+    """Returns whether a value is a finite number. Python's JSON parser also accepts NaN and Infinity."""
     return isinstance(value, int | float) and not isinstance(value, bool) and math.isfinite(value)

@@ -1,10 +1,12 @@
-"""Who may ask what is the operators' business alone: this machine itself, or a reseller administrator.
+"""Access control for operator endpoints, which serve only local clients and reseller administrators.
 
-A request is of this machine when it comes from a loopback address and names a loopback host. The second is asked
-because whoever makes a browser on this machine ask (a page of a foreign site, a name that is bound anew to 127.0.0.1)
-cannot choose that header. A request that a balancer or a TLS terminator on this machine has passed on is not of this
-machine: those that say so in a header are known here; let others speak the PROXY protocol (require_proxy_protocol), or
-leave these filters out.
+A request is local if it comes from a loopback address and its Host header names a loopback host. The Host header is
+checked because an attacker who makes a local browser send the request (from a foreign site, or by DNS rebinding to
+127.0.0.1) cannot choose that header.
+
+A request forwarded by a load balancer or TLS terminator on the same node is not local. Gateways that add a forwarding
+header are detected here. For other gateways, use the PROXY protocol (require_proxy_protocol), or leave the operator
+filters out of the pipeline.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from objstore.http.environ import RESELLER, Environ
 from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
 
-_PASSED_ON = (
+_FORWARDING_HEADERS = (
     "HTTP_FORWARDED",
     "HTTP_VIA",
     "HTTP_X_CLUSTER_CLIENT_IP",
@@ -26,21 +28,21 @@ _PASSED_ON = (
 
 
 def refusal(environ: Environ) -> Response | None:
-    """None where an operator asks; otherwise the refusal. Used behind the auth filter, which knows administrators."""
-    if environ.get(RESELLER) or _is_of_this_machine(environ):
+    """Returns None for an operator's request, or else a 403. Must run after the auth filter, which sets RESELLER."""
+    if environ.get(RESELLER) or _is_local(environ):
         return None
     why = "Only for operators: ask from the machine itself, or with the token of a reseller administrator."
     return page(HTTPStatus.FORBIDDEN, why)
 
 
-def _is_of_this_machine(environ: Environ) -> bool:
-    if any(name in environ for name in _PASSED_ON):
+def _is_local(environ: Environ) -> bool:
+    if any(name in environ for name in _FORWARDING_HEADERS):
         return False
     return _is_loopback(environ.get("REMOTE_ADDR", "")) and _is_loopback(_host(environ.get("HTTP_HOST", "")))
 
 
 def _host(value: str) -> str:
-    """Without the port: '[::1]:8080' -> '::1'."""
+    """Removes the port: '[::1]:8080' -> '::1'."""
     if value.startswith("["):
         return value[1:].partition("]")[0]
     return value.partition(":")[0]

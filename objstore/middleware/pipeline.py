@@ -1,7 +1,8 @@
-"""Which filters a proxy pipeline must have, and in which order: pure rules about names.
+"""Pure rules for the filters that a proxy pipeline must contain, and for their order.
 
-Called while the ini file is loaded, before anything is built. Names are those of the pipeline line; `proxy-logging`,
-`proxy_logging` and `egg` names mean the same filter, and `cache` is Swift's name for memcache.
+The rules are applied while the ini file is loaded, before any filter is built. They work on the names in the pipeline
+line. `proxy-logging`, `proxy_logging` and the egg name all mean the same filter, and `cache` is Swift's name for
+memcache.
 """
 
 from __future__ import annotations
@@ -27,10 +28,10 @@ MANDATORY = {
     "versioned_writes": "without it versions that were asked for would be lost by the next PUT",
     "symlink": "without it links would read as empty objects",
 }
-"""Filters without which answers are wrong or unsafe, and why."""
+"""The filters without which responses would be wrong or unsafe, each with the reason."""
 _RANKS = {each.name: rank for rank, each in enumerate(PROXY_FILTERS)}
 
-# (earlier, later, why): both in the pipeline, in this order.
+# (earlier, later, reason): if both filters are in the pipeline, they must be in this order.
 _ORDER = (
     ("gatekeeper", "proxy_logging", "headers must be cleaned before anything reads them"),
     ("gatekeeper", "memcache", "headers must be cleaned before anything reads them"),
@@ -117,7 +118,7 @@ _ORDER = (
     *((name, "encryption", "encryption takes its keys from what stands before it") for name in KEYMASTERS),
 )
 
-# (filter, what it cannot do without, why)
+# (filter, the filter that it requires, reason)
 _NEEDS = (
     ("keystoneauth", "authtoken", "without it nobody says who asks, and everybody is refused"),
     ("authtoken", "keystoneauth", "without it nobody judges what the user of a token may do"),
@@ -125,16 +126,18 @@ _NEEDS = (
 
 
 def canonical(name: str) -> str:
-    """The filter a name of the pipeline line means: 'proxy-logging' -> 'proxy_logging', 'cache' -> 'memcache'."""
+    """Returns the canonical name of a filter: 'proxy-logging' -> 'proxy_logging', 'cache' -> 'memcache'."""
     name = name.rpartition("#")[2].replace("-", "_")
     return _ALIASES.get(name, name)
 
 
 def complete(names: Sequence[str]) -> tuple[list[str], list[str]]:
-    """The pipeline with what is missing inserted, and one note for each insertion. names ends with the application.
+    """Returns the pipeline with the missing mandatory filters inserted, and a note for each insertion.
 
-    A filter goes right before the first of those that come after it in config/filters.py, else innermost: what is not
-    known there, somebody's own way to log in for example, stays outside of it."""
+    `names` ends with the application. A filter is inserted directly before the first filter that follows it in
+    config/filters.py, or else in the innermost position. Filters that are not listed there, such as a third-party auth
+    filter, therefore stay outside it.
+    """
     full, notes = list(names), []
     for missing, why in MANDATORY.items():
         known = _outside([canonical(name) for name in full[:-1]])
@@ -149,7 +152,7 @@ def complete(names: Sequence[str]) -> tuple[list[str], list[str]]:
 
 
 def problems(names: Sequence[str]) -> list[str]:
-    """What is wrong with the order of a complete pipeline; empty when nothing is."""
+    """Returns the problems with the order of a complete pipeline, if any."""
     known = [canonical(name) for name in names]
     found = []
     if not known:
@@ -171,14 +174,17 @@ def problems(names: Sequence[str]) -> list[str]:
 
 
 def innermost(names: Sequence[str]) -> int:
-    """Where encryption and its keymaster begin, else where the application stands. names ends with that."""
-    sealed = (*KEYMASTERS, "encryption")
-    return next((index for index, name in enumerate(names) if canonical(name) in sealed), len(names) - 1)
+    """Returns the index of the first keymaster or encryption filter, or else of the application, which ends `names`."""
+    encrypting = (*KEYMASTERS, "encryption")
+    return next((index for index, name in enumerate(names) if canonical(name) in encrypting), len(names) - 1)
 
 
 def _outside(known: list[str]) -> list[str]:
-    """The filters without those that stay innermost: encryption and its keymaster, and a second proxy-logging right
-    before the application, which logs what filters ask."""
+    """Returns the filters without those that must stay innermost.
+
+    These are encryption and its keymaster, and a second proxy-logging directly before the application, which logs
+    subrequests.
+    """
     at = innermost([*known, ""])
     if at < len(known):
         return known[:at]

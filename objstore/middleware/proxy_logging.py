@@ -1,11 +1,12 @@
-"""proxy-logging: one line in the access log for every request, when its answer is out.
+"""The proxy-logging filter, which writes one access log line for each request after the response has been sent.
 
-It stands twice in a pipeline: the outer one logs what clients ask, the inner one, right before the proxy, what filters
-ask on their own (their `source`). A request is logged once: the first of the two that sees it marks it. A client's
-answer is not touched: the server says at the end how it went.
+The filter appears twice in a pipeline. The outer instance logs client requests. The inner instance, directly before the
+proxy, logs the subrequests of filters with their `source`. The first instance that sees a request marks it, so each
+request is logged once. The body of a client's response is not wrapped, because the server reports the outcome at the
+end.
 
-This is the one place where clients' requests are measured: for Prometheus (http/request_counts.py) and, where one is
-configured, for a StatsD server (access_metrics.py).
+This is the only place where client requests are measured, both for Prometheus (http/request_counts.py) and for StatsD
+if it is configured (access_metrics.py).
 """
 
 from __future__ import annotations
@@ -40,9 +41,10 @@ from objstore.runtime.logs import LineRecord
 from objstore.runtime.metrics import Statsd
 
 LOGGED = "objstore.logged"
-"""The SOURCE of the request that a proxy-logging has marked: a subrequest has another one and is logged again."""
+"""The environ key for the SOURCE of a request that has been marked. A subrequest has another SOURCE, so it is
+logged."""
 _OWN = "client"
-_STORAGE_API = ("/v1/", "/v1.0/")
+_SWIFT_API = ("/v1/", "/v1.0/")
 
 
 def _template(value: str) -> str:
@@ -104,8 +106,8 @@ class ProxyLoggingSettings(StatsdSettings):
 
     @property
     def statsd(self) -> StatsdSettings:
-        """Where requests are told: log_statsd_… with what access_log_statsd_… says otherwise."""
-        given: dict[str, Any] = {  # Of the types that the fields have.
+        """The StatsD settings for requests: log_statsd_…, overridden by access_log_statsd_…."""
+        given: dict[str, Any] = {  # Each value has the type of its field.
             "log_statsd_host": self.access_log_statsd_host or None,
             "log_statsd_port": self.access_log_statsd_port,
             "log_statsd_default_sample_rate": self.access_log_statsd_default_sample_rate,
@@ -116,7 +118,7 @@ class ProxyLoggingSettings(StatsdSettings):
 
 
 class ProxyLogging:
-    """statsd, counts: who is told how clients' requests went; None for nobody."""
+    """The filter. `statsd` and `counts` receive the measurements of client requests, and either may be None."""
 
     def __init__(
         self,
@@ -153,10 +155,10 @@ class ProxyLogging:
         if source:
             return self._internal(environ, start_response)
         if self._statsd is None and self._counts is not None and not self._logger.isEnabledFor(self._level):
-            # Where nobody reads more about a request than its numbers, it costs no more.
+            # Fast path: only the counters are needed, so nothing else about the request is recorded.
             environ[NOTE] = self._note
             return self._app(environ, start_response)
-        exchange = self._begun(environ)
+        exchange = self._begin(environ)
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             exchange.headers = headers
@@ -165,12 +167,12 @@ class ProxyLogging:
         def finished(outcome: Outcome) -> None:
             exchange.outcome = outcome
             self._log(exchange)
-            # What filters ask is part of what clients asked: only that is measured.
+            # Only client requests are measured, because subrequests are part of them.
             if self._counts is not None:
                 self._counts.observe(exchange.method, _api_of(exchange.environ), outcome)
             if self._statsd is not None:
                 self._statsd.event(*metrics_of(exchange, self._methods))
-            # The environ holds this callback: without a cut, every request would be a cycle for the collector.
+            # The environ holds this callback. Break the cycle, or every request would need the garbage collector.
             exchange.environ = {}
 
         on_finish(environ, finished)
@@ -183,18 +185,18 @@ class ProxyLogging:
     def _log(self, exchange: Exchange) -> None:
         if self._is_measured and not self._logger.isEnabledFor(self._level):
             return
-        # Not logger.log(): it would walk the stack to find the line it was called from, which is always this one.
+        # logger.log() would walk the stack to find the calling line, which is always this one.
         line = self._template.line(exchange)
         self._logger.handle(LineRecord(self._logger.name, self._level, line))
 
-    def _begun(self, environ: Environ) -> Exchange:
-        """The exchange so far, with copies of what filters below may change in the environ."""
+    def _begin(self, environ: Environ) -> Exchange:
+        """Starts the record of a request, with copies of the values that inner filters may change in the environ."""
         target = environ.get(RAW_TARGET) or environ["PATH_INFO"]
         return Exchange(environ, environ["REQUEST_METHOD"], target, self._now(), _NOTHING_YET, [])
 
     def _internal(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        """A subrequest: the server knows nothing of it, so its body is watched here."""
-        exchange = self._begun(environ)
+        """Logs a subrequest. The server does not see it, so its body is wrapped here to observe the outcome."""
+        exchange = self._begin(environ)
         outcome = exchange.outcome = Outcome(0, 0, 0, 0.0, 0.0, True)
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
@@ -217,14 +219,14 @@ class ProxyLogging:
 def _api_of(environ: Environ) -> str:
     if IS_S3 in environ:
         return S3
-    return SWIFT if environ["PATH_INFO"].startswith(_STORAGE_API) else OTHER
+    return SWIFT if environ["PATH_INFO"].startswith(_SWIFT_API) else OTHER
 
 
 _NOTHING_YET = Outcome(0, 0, 0, 0.0, 0.0, False)
 
 
 class _Watched:
-    """A body that says when it is over. Closed before its end it counts as complete: a filter had enough."""
+    """A body that reports when it ends. Closing it early counts as complete, because the filter needed no more."""
 
     __slots__ = ("_body", "_outcome", "_finished")
 
@@ -238,7 +240,7 @@ class _Watched:
             for piece in self._body:
                 self._outcome.bytes_sent += len(piece)
                 yield piece
-        except Exception:  # Noted for the log line, and raised again.
+        except Exception:  # Record the failure for the log line and re-raise it.
             self._outcome.is_complete = False
             raise
         finally:
@@ -259,7 +261,7 @@ class _Watched:
 
 
 class _WatchedTransfer(_Watched):
-    """As _Watched, for a body that can send itself (http/body.py)."""
+    """A _Watched for a body that can transfer itself (http/body.py)."""
 
     __slots__ = ("_length",)
 
@@ -273,7 +275,7 @@ class _WatchedTransfer(_Watched):
         try:
             self._body.transfer(sink)
             self._outcome.bytes_sent = self._length
-        except Exception:  # Noted for the log line, and raised again.
+        except Exception:  # Record the failure for the log line and re-raise it.
             self._outcome.is_complete = False
             raise
         finally:

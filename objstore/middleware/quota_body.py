@@ -1,7 +1,7 @@
-"""A body of unknown length that is going into something with a quota: past what is left there, the upload ends (413).
+"""A request body of unknown length that aborts the upload with 413 once it exceeds the remaining quota.
 
-The two quota filters put it in the place of `wsgi.input`. The bytes are counted as they pass; what was sent so far is
-thrown away by whoever reads, as for any body that breaks off.
+Both quota filters install it as `wsgi.input`. The reader discards the data received so far, as it does for any
+interrupted body.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from objstore.http.environ import Environ
 
 
 class QuotaBody:
-    """A RequestBody (http/body.py) over another. Reads raise QuotaExceeded once more than left_bytes have passed."""
+    """A wrapper for a RequestBody (http/body.py). Reads raise QuotaExceeded after more than left_bytes."""
 
     __slots__ = ("_body", "_allowed", "_left", "_reason")
 
@@ -54,5 +54,5 @@ class QuotaBody:
 
 
 def hold_to_quota(environ: Environ, left_bytes: int, reason: str = EXCEEDED) -> None:
-    """Let the body of this upload, whose length nobody told, be no longer than left_bytes."""
+    """Limits the body of an upload of unknown length to left_bytes."""
     environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], left_bytes, reason)

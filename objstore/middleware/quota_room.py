@@ -1,7 +1,7 @@
-"""What a container's quotas leave, and what an upload frees: for the two quota filters and for versions.
+"""The remaining quota of a container, and the usage that an upload frees. The quota filters and versioning use both.
 
-An object that is replaced makes room for the new one, unless it is kept as a version. What the hidden container of a
-container with versions holds counts as the container's own, and so do parts of S3's uploads.
+Overwriting an object frees its size, unless the old object is kept as a version. A container's usage includes its
+hidden versions container and the parts of its S3 multipart uploads.
 """
 
 from __future__ import annotations
@@ -17,34 +17,34 @@ SOURCE = "QUOTA"
 
 
 def room_in(environ: Environ, account: str, container: str) -> Room:
-    """Of a container with quotas as it is now; nobody is asked about one without."""
+    """Returns the remaining quota of a container, from fresh usage. Usage is not fetched if it has no quota."""
     infos: InfoService = environ[INFO]
     meta = infos.container(environ, account, container).meta
-    most_bytes, most_objects = limit_of(meta, "quota-bytes"), limit_of(meta, "quota-count")
-    if most_bytes is None and most_objects is None:
+    max_bytes, max_objects = limit_of(meta, "quota-bytes"), limit_of(meta, "quota-count")
+    if max_bytes is None and max_objects is None:
         return NO_QUOTA
     info = infos.container(environ, account, container, fresh=True)
     used_bytes, used_count = info.bytes_used, info.object_count
     if info.sysmeta.get("versions-container"):
         hidden = infos.container(environ, account, versions_container(container), fresh=True)
         used_bytes += hidden.bytes_used
-        # Most objects are links to a version there, and are one and the same to whoever set the quota.
+        # Most objects are symlinks to a version in the hidden container, and the pair counts as one object.
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
         used_bytes += infos.container(environ, account, hidden_container(container), fresh=True).bytes_used
-    return Room(((most_bytes, used_bytes),), ((most_objects, used_count),), names=("container's quota",))
+    return Room(((max_bytes, used_bytes),), ((max_objects, used_count),), names=("container's quota",))
 
 
 def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> Usage:
-    """What a PUT of an object takes the place of, as it is stored and counted. info: of its container."""
+    """Returns the stored usage of the object that a PUT replaces. `info` describes the object's container."""
     if info.keeps_versions:
         return Usage()
-    answer = _head(app, environ, "symlink=get&multipart-manifest=get")
-    if UPLOAD_ID in answer.headers:
-        # The parts of a multipart object go with it; the segments of any other large object stay.
-        answer = _head(app, environ, "symlink=get")
-    size = answer.headers.get("content-length", "")
-    return Usage(int(size), 1) if answer.is_success and size.isdigit() else Usage()
+    response = _head(app, environ, "symlink=get&multipart-manifest=get")
+    if UPLOAD_ID in response.headers:
+        # The parts of a multipart object are deleted with it. The segments of other large objects remain.
+        response = _head(app, environ, "symlink=get")
+    size = response.headers.get("content-length", "")
+    return Usage(int(size), 1) if response.is_success and size.isdigit() else Usage()
 
 
 def _head(app: WSGIApp, environ: Environ, query: str) -> SubResponse:
@@ -52,6 +52,6 @@ def _head(app: WSGIApp, environ: Environ, query: str) -> SubResponse:
     child = child_environ(
         environ, "HEAD", environ["PATH_INFO"], source=SOURCE, query=query, headers=headers, authorized=True
     )
-    answer = call(app, child)
-    answer.discard()
-    return answer
+    response = call(app, child)
+    response.discard()
+    return response

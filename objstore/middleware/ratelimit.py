@@ -1,12 +1,15 @@
-"""ratelimit: so many writes a second to a container of a size, so many container changes a second in an account.
+"""The ratelimit filter, which limits object writes and listings per container, and container changes per account.
 
-A request that comes too early waits; one that would wait too long is refused with 498. What a bulk request or a form
-asks for counts one by one. The counters stand in
-memcached, as a running clock in milliseconds; without it each worker limits by itself.
+    container_ratelimit_<objects> = <object PUTs, POSTs and DELETEs per second>, by the size of the container
+    container_listing_ratelimit_<objects> = <listings per second>
+    account_ratelimit = <container PUTs and DELETEs per second>
+    X-Account-Sysmeta-Global-Write-Ratelimit = WHITELIST | BLACKLIST | <writes per second>, set by operator tools
 
-    container_ratelimit_<objects> = <PUT, POST, DELETE of objects a second>, container_listing_ratelimit_<objects>
-    account_ratelimit = <PUT and DELETE of containers a second>
-    X-Account-Sysmeta-Global-Write-Ratelimit = WHITELIST | BLACKLIST | <writes a second>, set by operators' tools
+A request that arrives too early is delayed. If the delay would be too long, the request is refused with 498. Each
+subrequest of a bulk request or a form counts separately.
+
+Each counter is a running clock in milliseconds, stored in memcached. Without memcached, each worker applies the limits
+separately.
 
 Source: Swift admin guide, "Rate limiting".
 """
@@ -32,8 +35,8 @@ from objstore.runtime import green
 _OBJECT_WRITES = frozenset({"PUT", "POST", "DELETE"})
 _CONTAINER_CHANGES = frozenset({"PUT", "DELETE"})
 _GLOBAL = "global-write-ratelimit"
-_ONE_BY_ONE = frozenset({"BD", "EA", "FP"})
-"""Sources of requests that a client would make itself, had it not sent many at once: lists, archives, forms."""
+_COUNTED_SOURCES = frozenset({"BD", "EA", "FP"})
+"""The sources of subrequests that count as client requests: bulk deletes, archive extractions and forms."""
 _CONTAINER, _LISTING = "container_ratelimit_", "container_listing_ratelimit_"
 
 
@@ -59,18 +62,18 @@ class RatelimitSettings(Settings):
     )
 
     def table(self, prefix: str) -> RateTable:
-        """The rates of keys with this prefix. Raises ValueError."""
-        return RateTable.of((_size(key, prefix), _rate(value)) for key, value in self._of(prefix))
+        """Returns the rates of the options with this prefix. Raises ValueError."""
+        return RateTable.of((_size(key, prefix), _rate(value)) for key, value in self._options(prefix))
 
     def problems(self) -> Iterator[Problem]:
         for prefix in self.WILDCARDS:
-            for key, value in self._of(prefix):
+            for key, value in self._options(prefix):
                 try:
                     _size(key, prefix), _rate(value)
                 except ValueError:
                     yield Problem(key, value, f"{prefix}<objects> = <requests a second>")
 
-    def _of(self, prefix: str) -> Iterator[tuple[str, str]]:
+    def _options(self, prefix: str) -> Iterator[tuple[str, str]]:
         return ((key, value) for key, value in self.extra.items() if key.startswith(prefix))
 
 
@@ -90,7 +93,7 @@ def _rate(text: str) -> float:
 
 @dataclass(frozen=True, slots=True)
 class _Limit:
-    """key: of the counter. rate: requests a second."""
+    """A limit of `rate` requests per second, counted under the cache key `key`."""
 
     key: str
     rate: float
@@ -105,7 +108,7 @@ class Ratelimit:
         now: Callable[[], float] = time.time,
         sleep: Callable[[float], None] = green.sleep,
     ) -> None:
-        """now: wall seconds, because workers and machines share the counters."""
+        """now: Returns the wall-clock time in seconds, because workers and nodes share the counters."""
         self._app = app
         self._settings = settings
         self._writes = settings.table(_CONTAINER)
@@ -118,30 +121,30 @@ class Ratelimit:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         path = client_path_of(environ)
         source = environ.get(SOURCE)
-        if path is not None and path.account is not None and (source is None or source in _ONE_BY_ONE):
-            status = self._hold_back(environ, path)
+        if path is not None and path.account is not None and (source is None or source in _COUNTED_SOURCES):
+            status = self._throttle(environ, path)
             if status:
                 return plain(status, _WHY[status])(environ, start_response)
         return self._app(environ, start_response)
 
-    def _hold_back(self, environ: Environ, path: ClientPath) -> int:
-        """Wait for this request's turn; the status of a refusal, or 0."""
+    def _throttle(self, environ: Environ, path: ClientPath) -> int:
+        """Delays the request as the limits require. Returns the status with which to refuse it, or 0."""
         method = environ["REQUEST_METHOD"]
         is_listing = method == "GET" and path.container is not None and path.obj is None
         if method not in _OBJECT_WRITES and not (is_listing and self._listings.points):
             return 0
         account = path.account or ""
-        said = environ[INFO].account(environ, account).sysmeta.get(_GLOBAL, "")
-        if said == "WHITELIST" or account in self._settings.account_whitelist:
+        override = environ[INFO].account(environ, account).sysmeta.get(_GLOBAL, "")
+        if override == "WHITELIST" or account in self._settings.account_whitelist:
             return 0
-        if said == "BLACKLIST" or account in self._settings.account_blacklist:
-            self._sleep(1)  # Whoever comes again at once costs at least no more than this.
+        if override == "BLACKLIST" or account in self._settings.account_blacklist:
+            self._sleep(1)  # The delay limits the load from a client that retries immediately.
             return BLACKLISTED
         cache = environ.get(CACHE)
         if cache is None:
             return 0
         waits = []
-        for limit in self._limits(environ, path, method, said):
+        for limit in self._limits(environ, path, method, override):
             wait = self._wait_ms(cache, limit)
             if wait is None:
                 return RATE_LIMITED
@@ -151,7 +154,7 @@ class Ratelimit:
             self._sleep(longest / 1000)
         return 0
 
-    def _limits(self, environ: Environ, path: ClientPath, method: str, said: str) -> Iterator[_Limit]:
+    def _limits(self, environ: Environ, path: ClientPath, method: str, override: str) -> Iterator[_Limit]:
         account, container = path.account, path.container
         if container is None:
             return
@@ -163,14 +166,14 @@ class Ratelimit:
             if rate is not None:
                 kind = "ratelimit" if path.obj is not None else "ratelimit_listing"
                 yield _Limit(f"{kind}/{account}/{container}", rate)
-        if said and method in _OBJECT_WRITES:
+        if override and method in _OBJECT_WRITES:
             try:
-                yield _Limit(f"ratelimit/global-write/{account}", _rate(said))
+                yield _Limit(f"ratelimit/global-write/{account}", _rate(override))
             except ValueError:
                 return
 
     def _wait_ms(self, cache: CacheService, limit: _Limit) -> int | None:
-        """The wait under one limit; None when it is too long, and then nothing is counted."""
+        """Returns the delay under one limit, or None if it is too long, in which case the request is not counted."""
         cost = max(1, round(1000 / limit.rate))
         now = int(self._now() * 1000)
         running = cache.incr(limit.key, cost, ttl_s=self._max_ms / 1000 + 3600)

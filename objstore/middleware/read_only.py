@@ -1,8 +1,8 @@
-"""read_only: a cluster, an account or a container that can only be read.
+"""The read_only filter, which refuses writes to a whole cluster, an account or a container.
 
-    X-Account-Sysmeta-Read-Only, X-Container-Sysmeta-Read-Only      true or false, set by operators' tools
+    X-Account-Sysmeta-Read-Only, X-Container-Sysmeta-Read-Only      true or false, set by operator tools
 
-The container's word counts, else the account's, else the cluster's.
+The container's flag takes precedence over the account's, and the account's over the cluster's.
 """
 
 from __future__ import annotations
@@ -47,13 +47,13 @@ class ReadOnly:
 
     def _refuses(self, environ: Environ, account: str, container: str | None) -> bool:
         infos = environ[INFO]
-        said = infos.container(environ, account, container).sysmeta.get(_KEY) if container is not None else None
-        said = said or infos.account(environ, account).sysmeta.get(_KEY)
-        return is_true(said) if said else self._is_read_only
+        flag = infos.container(environ, account, container).sysmeta.get(_KEY) if container is not None else None
+        flag = flag or infos.account(environ, account).sysmeta.get(_KEY)
+        return is_true(flag) if flag else self._is_read_only
 
 
 def _written(environ: Environ) -> Iterator[tuple[str, str | None]]:
-    """(account, container) of what a request writes; nothing for other paths."""
+    """Yields the (account, container) that a request writes to. Yields nothing if the path has no account."""
     path = client_path_of(environ)
     if path is None or path.account is None:
         return

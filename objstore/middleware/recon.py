@@ -1,8 +1,8 @@
-"""recon: GET /recon/<what>[/<type>] of a storage server: how its machine, disks, rings and daemons are doing (B5.5).
+"""The recon filter, which reports on a storage server's node, drives, rings and daemons at GET /recon/<what>[/<type>].
 
-The answers are JSON with Swift's keys, so that swift-recon and other tools read them. What daemons have done comes from
-the recon cache (daemon/recon.py); everything else is looked up when it is asked for, in a native thread, because a sick
-disk may stall a stat(). Anything unknown is 404. See doc/formats/servers.md.
+The responses are JSON with Swift's keys, so that swift-recon and other tools can read them. Daemon results come from
+the recon cache (daemon/recon.py). Everything else is collected on request, in a native thread, because a failing drive
+can stall a stat(). An unknown path returns 404. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.green import ThreadPool
 
 _THREADS = 4
-"""More questions at once wait: a stalled disk must not use up the process."""
+"""Further concurrent requests wait, so that a stalled drive cannot exhaust the threads of the process."""
 _DATABASE_REPLICATION = ("replication_time", "replication_stats", "replication_last")
 
 Report = Callable[[], object]
@@ -36,7 +36,7 @@ Report = Callable[[], object]
 
 @dataclass(frozen=True)
 class ReconSettings(Settings):
-    """Answers operators' tools on a storage server: GET /recon/…"""
+    """Serves GET /recon/… on a storage server, for monitoring tools."""
 
     recon_cache_path: str = setting("/var/cache/swift", text, "Where daemons leave what they have done.")
     devices: str = setting("/srv/node", text, "Where the disks are mounted: one directory per device.")
@@ -44,17 +44,17 @@ class ReconSettings(Settings):
 
 
 class Reports:
-    """Every report, by its path below /recon/. Each blocks for a moment and may raise OSError."""
+    """All reports, by their path below /recon/. Each report blocks briefly and may raise OSError."""
 
     def __init__(self, settings: ReconSettings, swift_dir: Path, clock: Clock) -> None:
         self._cache = Path(settings.recon_cache_path)
         self._devices = Path(settings.devices)
-        self._disks = Disks(self._devices, settings.mount_check)
+        self._drives = Disks(self._devices, settings.mount_check)
         self._swift_dir = swift_dir
         self._clock = clock
-        self.by_path: dict[str, Report] = {**self._of_the_machine(), **self._of_daemons()}
+        self.by_path: dict[str, Report] = {**self._node_reports(), **self._daemon_reports()}
 
-    def _of_the_machine(self) -> dict[str, Report]:
+    def _node_reports(self) -> dict[str, Report]:
         return {
             "version": lambda: {"version": __version__},
             "time": lambda: self._clock.now().seconds,
@@ -62,15 +62,15 @@ class Reports:
             "load": machine.load,
             "sockstat": machine.sockets,
             "mounted": lambda: [{"device": device, "path": path} for device, path in machine.mounts()],
-            "devices": lambda: {str(self._devices): self._disks.names()},
-            "unmounted": self._disks.unmounted,
-            "diskusage": self._disks.usage,
-            "quarantined": self._disks.quarantined,
+            "devices": lambda: {str(self._devices): self._drives.names()},
+            "unmounted": self._drives.unmounted,
+            "diskusage": self._drives.usage,
+            "quarantined": self._drives.quarantined,
             "ringmd5": lambda: _digests(sorted(self._swift_dir.glob("*.ring.gz"))),
             "swiftconfmd5": lambda: _digests([self._swift_dir / "swift.conf"]),
         }
 
-    def _of_daemons(self) -> dict[str, Report]:
+    def _daemon_reports(self) -> dict[str, Report]:
         object_replication = (*_DATABASE_REPLICATION, "object_replication_time", "object_replication_last")
         found = {
             "async": self._cached("object", "async_pending", "async_pending_last"),
@@ -118,13 +118,13 @@ class Recon:
         path: str = environ["PATH_INFO"]
         if not path.startswith("/recon/") and path != "/recon":
             return self._app(environ, start_response)
-        return self._answer(path)(environ, start_response)
+        return self._respond(path)(environ, start_response)
 
-    def _answer(self, path: str) -> Response:
+    def _respond(self, path: str) -> Response:
         report = self._reports.get(path.removeprefix("/recon").strip("/"))
         if report is None:
             return _text(HTTPStatus.NOT_FOUND, f"Invalid path: {path}")
-        if self._threads is None:  # Not before: threads do not survive the fork.
+        if self._threads is None:  # The pool is created late, because threads do not survive the fork.
             self._threads = ThreadPool(_THREADS)
         try:
             found = self._threads.run(report)
@@ -139,7 +139,7 @@ def _text(status: int, message: str) -> Response:
 
 
 def _digests(files: Iterable[Path]) -> dict[str, str]:
-    """MD5 of each file's bytes; one that is not there is left out."""
+    """Returns the MD5 of each file. Missing files are omitted."""
     found = {}
     for file in files:
         try:

@@ -1,4 +1,4 @@
-"""What recon says of a node's disks: which are mounted, how full they are, what lies in quarantine. Only reads."""
+"""The read-only drive reports of recon: which drives are mounted, how full they are, and what is in quarantine."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _OBJECTS = re.compile(r"objects(?:-(\d+))?\Z")
 
 
 class Disks:
-    """The device directories under `root`. mount_check: one counts as mounted only if it is a mount point."""
+    """The drives under `root`. With `mount_check`, a drive only counts as mounted if it is a mount point."""
 
     def __init__(self, root: Path, mount_check: bool) -> None:
         self._root = root
@@ -31,11 +31,11 @@ class Disks:
         self._guard = guard_of(root)
 
     def names(self) -> list[str]:
-        """Every drive under the root, usable or not, sorted. Raises OSError."""
+        """Returns the sorted names of all drives under the root, usable or not. Raises OSError."""
         return sorted(filter(self._guard.is_drive, os.listdir(self._root)))
 
     def is_mounted(self, name: str) -> bool:
-        """False also if the drive that is mounted there belongs elsewhere."""
+        """Returns whether a drive is mounted. The result is also False if the mounted drive belongs elsewhere."""
         path = self._root / name
         return (os.path.ismount(path) if self._mount_check else path.is_dir()) and not self._guard.problem(name)
 
@@ -43,15 +43,16 @@ class Disks:
         return [{"device": name, "mounted": False} for name, found in self._each(self.is_mounted).items() if not found]
 
     def usage(self) -> list[dict[str, object]]:
-        """Bytes of each device; size, used and avail are "" of one that is not mounted or does not answer."""
+        """Returns the bytes of each drive. size, used and avail are "" for an unmounted or unresponsive drive."""
         return [found or _unknown_usage(name) for name, found in self._each(self._usage).items()]
 
-    def _each(self, look: Callable[[str], T]) -> dict[str, T | None]:
-        """look(name) of all drives at once; None for a drive that fails, is late or is out of service."""
+    def _each(self, probe: Callable[[str], T]) -> dict[str, T | None]:
+        """Calls probe(name) for all drives concurrently. A drive that fails, times out or is out of service gives
+        None."""
 
         def unless_failing(name: str) -> T | None:
             try:
-                return look(name)
+                return probe(name)
             except OSError:
                 return None
 
@@ -74,7 +75,7 @@ class Disks:
         return _unknown_usage(name)
 
     def quarantined(self) -> dict[str, object]:
-        """Entries in quarantine by kind; objects by policy index too, and as a sum."""
+        """Returns the number of quarantined items by kind. Objects are counted both in total and by policy index."""
         accounts = containers = 0
         policies: dict[str, int] = {}
         for found in self._each(lambda name: quarantined(self._root / name)).values():

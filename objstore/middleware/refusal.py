@@ -1,7 +1,9 @@
-"""How auth filters say no: 401 to anonymous clients, 403 to known ones; and which of several judges a request.
+"""The denial responses of the auth filters, and the choice of the filter that authorizes a request.
 
-Filters for different reseller prefixes may stand in one pipeline. Each claims the accounts under its own; what nobody
-claims is refused, for a request without AUTHORIZE would be let in.
+Anonymous clients get 401, and authenticated clients get 403.
+
+A pipeline may contain auth filters for different reseller prefixes. Each filter claims the accounts under its own
+prefixes. Requests for unclaimed accounts are denied explicitly, because a request without AUTHORIZE would be allowed.
 """
 
 from __future__ import annotations
@@ -15,36 +17,36 @@ from objstore.http.status import HTTPStatus
 
 
 def claim(environ: Environ, authorize: Authorize) -> None:
-    """This filter judges the request, unless one before it does."""
+    """Installs `authorize` for this request, unless an earlier filter has claimed it."""
     if environ.get(AUTHORIZE, refuse_unclaimed) is refuse_unclaimed:
         environ[AUTHORIZE] = authorize
 
 
 def leave_unclaimed(environ: Environ) -> None:
-    """The account is none of this filter's: nobody gets in, unless another filter judges."""
+    """Denies the request unless another filter claims it. Used for accounts that do not belong to the caller."""
     environ.setdefault(AUTHORIZE, refuse_unclaimed)
 
 
 def withdraw_override(environ: Environ) -> None:
-    """What a filter before this one has let through is judged like everything else."""
+    """Revokes an earlier filter's pre-authorization, so that the request is authorized like any other."""
     for key in (AUTHORIZE_OVERRIDE, AUTHORIZE, REMOTE_USER):
         environ.pop(key, None)
 
 
 def refuse_unclaimed(request: Request) -> Response | None:
-    """What judges requests for accounts that no auth filter is responsible for. Preflights are for everybody."""
+    """Denies a request for an account that no auth filter has claimed. CORS preflights are always allowed."""
     return None if request.method == "OPTIONS" else refusal(request.environ)
 
 
 def refusal(environ: Environ) -> Response:
-    """403 for somebody we know, else 401."""
+    """Returns 403 for an authenticated client, or else 401."""
     if environ.get(REMOTE_USER):
         return answer(environ, HTTPStatus.FORBIDDEN, "Access was denied to this resource.")
     return unauthorized(environ, environ["PATH_INFO"].split("/", 3)[2:3])
 
 
 def unauthorized(environ: Environ, realm: list[str]) -> Response:
-    # Quoted, or a crafted account would end the header's string and begin another (CVE-2014-3497).
+    # Without quoting, a crafted account name could end the header's quoted string and start another (CVE-2014-3497).
     name = quote(realm[0], safe="", encoding="latin-1") if realm and realm[0] else "unknown"
     response = answer(environ, HTTPStatus.UNAUTHORIZED, "This server could not verify that you may access this.")
     response.headers["www-authenticate"] = f'Swift realm="{name}"'

@@ -1,7 +1,8 @@
-"""Reseller prefixes, such as `AUTH_`: which auth filter is responsible for an account, and what all of them ask alike.
+"""Reseller prefixes such as `AUTH_`, and the authorization steps that all auth filters share.
 
-An auth filter is responsible for the accounts whose names begin with one of its prefixes. What a user may do there is
-the filter's own affair (tempauth_access, keystone/access); the rest of the decision is the same for all, and is here.
+An auth filter is responsible for the accounts whose names start with one of its prefixes. Each filter defines its own
+user permissions (tempauth/access.py, keystone/access.py). The rest of the decision is made here.
+
 Source: docs.openstack.org/swift/latest/overview_auth.html.
 """
 
@@ -20,26 +21,27 @@ from objstore.http.status import HTTPStatus
 from objstore.middleware.refusal import refusal
 
 Judge = Callable[[Request, ClientPath, str], Ground | None]
-"""(request, its path, the reseller prefix of its account): why the user who asks may do this; None: they may not. The
-path has an account. A grant to the account's owner sets OWNER in the environ."""
+"""Called with a request, its path (which has an account) and the account's reseller prefix. Returns the reason for
+which the user is allowed, or None to deny. A grant to the account's owner sets OWNER in the environ."""
 
 
 class ResellerPrefixes:
-    """The prefixes of one auth filter. One may be empty: then every account has a prefix."""
+    """The reseller prefixes of one auth filter. An empty prefix matches every account."""
 
     def __init__(self, prefixes: Iterable[str]) -> None:
         self._longest_first = sorted(prefixes, key=len, reverse=True)
 
     def prefix_of(self, account: str) -> str | None:
-        """The longest prefix that the account's name begins with; None when the account is another filter's."""
+        """Returns the longest prefix of the account's name, or None if the account belongs to another auth filter."""
         return next((prefix for prefix in self._longest_first if account.startswith(prefix)), None)
 
     def authorize(self, request: Request, judge: Judge) -> Response | None:
-        """None lets the request through, and leaves its GROUND; a response refuses it. OWNER is set, to False unless
-        `judge` sets it.
+        """Returns None to allow the request, and records the reason in the environ, or returns a response that denies
+        it.
 
-        Referrers that the container's ACL names may read objects, and list them where the ACL says so; preflights are
-        for everybody. 404 without an account, 401 or 403 otherwise.
+        OWNER is set to False unless `judge` sets it. Referrers named in the container ACL may read objects, and may
+        list them if the ACL allows listings. CORS preflights are always allowed. A denial is 404 if the path has no
+        account, and otherwise 401 or 403.
         """
         environ = request.environ
         environ[OWNER] = False
@@ -51,12 +53,12 @@ class ResellerPrefixes:
         prefix = self.prefix_of(path.account)
         if prefix is None:
             return refusal(environ)
-        ground = judge(request, path, prefix)
-        if ground is None:
+        reason = judge(request, path, prefix)
+        if reason is None:
             acl = container_acl(environ)
             rule = acl.admitting_rule(environ.get("HTTP_REFERER"))
             if not rule or (path.obj is None and not acl.allows_listing):
                 return refusal(environ)
-            ground = (CONTAINER_LIST, (REFERRER + rule,))
-        environ[GROUND] = ground
+            reason = (CONTAINER_LIST, (REFERRER + rule,))
+        environ[GROUND] = reason
         return None

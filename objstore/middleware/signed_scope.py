@@ -1,7 +1,7 @@
-"""Whose key signed a temporary URL or a form, and how far that reaches: the whole account, or one container.
+"""The scope of the key that signed a temporary URL or a form: a whole account, or one container.
 
-What the signer let through is admitted where the signature is checked; what other filters ask on its behalf is held
-to the same account or container.
+The signed request itself is allowed by the filter that verifies the signature. Subrequests that other filters send for
+it are confined to the same account or container.
 """
 
 from __future__ import annotations
@@ -19,15 +19,17 @@ from objstore.http.status import HTTPStatus
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """container None: all of the account."""
+    """The resources that a signing key covers. If `container` is None, the key covers the whole account."""
 
     account: str
     container: str | None = None
 
     def authorize(self, request: Request) -> Response | None:
-        """What the proxy asks before it goes on: None, or the refusal.
+        """Returns None to allow a request, or a response that denies it. This is the proxy's AUTHORIZE service.
 
-        A listing is for filters alone, which show of it what the link is for: no client's own request gets one."""
+        Only filters may request a listing, and they show only the part that the link covers. A client's own request
+        never gets a listing.
+        """
         path = client_path_of(request.environ)
         if path is None or (path.obj is None and request.environ.get(SOURCE) is None):
             return unsigned("The signature is for objects.")
@@ -36,13 +38,13 @@ class Scope:
         return unsigned("The signature does not reach that far.")
 
     def govern(self, environ: Environ, user: str) -> None:
-        """This scope decides about the request, and about what is asked on its behalf. user: for the access log."""
+        """Makes this scope authorize the request and its subrequests. `user` is shown in the access log."""
         environ[AUTHORIZE] = self.authorize
         environ[REMOTE_USER] = user
 
 
 def signed_scope(environ: Environ, path: ClientPath, signature: Signature, messages: Sequence[bytes]) -> Scope | None:
-    """The scope of the key that signed one of the messages; None when no key did. path: with a container."""
+    """Returns the scope of the key that signed one of the messages, or None. `path` must have a container."""
     assert path.account is not None and path.container is not None
     infos = environ[INFO]
     if signature.is_of(messages, signing_keys(infos.account(environ, path.account).meta)):

@@ -1,13 +1,15 @@
-"""staticweb: a container as a web site, for who comes without a token (or says X-Web-Mode: true).
+"""The staticweb filter, which serves a container as a website to clients without a token or with X-Web-Mode: true.
 
-    X-Container-Meta-Web-Index            the object that a directory shows: index.html
-    X-Container-Meta-Web-Error            <status><this> is the page of an error: 404error.html
-    X-Container-Meta-Web-Listings         yes: a directory without an index shows its listing; -CSS and -Label for it
-                                          no: visitors see no listing, of the container neither
-    X-Container-Meta-Web-Directory-Type   the type of objects that mark directories
+    X-Container-Meta-Web-Index            the object that is served for a directory, such as index.html
+    X-Container-Meta-Web-Error            the suffix of error pages: error.html serves 404error.html
+    X-Container-Meta-Web-Listings         yes: list a directory that has no index (see also -CSS and -Label)
+                                          no: show no listings to visitors, not even of the container
+    X-Container-Meta-Web-Directory-Type   the content type of directory marker objects
 
-Everything is asked in the visitor's own name: reading needs .r:*, listings .rlistings, or a temporary URL with a
-prefix, whose parameters the links of a listing carry on. Source: Swift API guide, "Static web".
+All subrequests have the visitor's permissions. Reads need .r:* and listings need .rlistings, unless the visitor has a
+temporary URL with a prefix. The links in a listing carry the parameters of such a URL.
+
+Source: Swift API guide, "Static web".
 """
 
 from __future__ import annotations
@@ -49,9 +51,9 @@ _PAGE_BYTES = 1 << 20
 _ERRORS = (HTTPStatus.UNAUTHORIZED, HTTPStatus.NOT_FOUND)
 _HTML = "text/html; charset=UTF-8"
 _HOST, _TARGET = "[]:%", "/?%:@!$&'()*+,;="
-"""What a Location keeps as it stands in a host, and in a request target."""
+"""The characters that stay unquoted in the host and in the request target of a Location."""
 _SIGNED = ("temp_url_prefix", "temp_url_expires", "temp_url_sig", "temp_url_ip_range")
-"""What every link of a page needs that a temporary URL has opened."""
+"""The parameters that every link needs on a page that was opened through a temporary URL."""
 
 
 _URL_BASE = re.compile(r"(?:https?:(?://[^/?#\s]+/?)?)?")
@@ -74,7 +76,7 @@ class StaticwebSettings(Settings):
 
 class Staticweb:
     def __init__(self, app: WSGIApp, settings: StaticwebSettings, page_rows: int = 10_000) -> None:
-        """page_rows: what a full page of a container's listing holds."""
+        """page_rows: The number of rows in a full page of a container listing."""
         self._app = app
         self._url_base = settings.url_base
         self._page_rows = page_rows
@@ -83,14 +85,15 @@ class Staticweb:
         visit = self._visit(environ)
         if visit is None:
             return self._app(environ, start_response)
-        answer = visit.answer()
-        if isinstance(answer, Response):
-            return answer(environ, start_response)
-        start_response(answer.status_line, answer.header_list)
-        return answer.body
+        response = visit.answer()
+        if isinstance(response, Response):
+            return response(environ, start_response)
+        start_response(response.status_line, response.header_list)
+        return response.body
 
     def _visit(self, environ: Environ) -> Visit | None:
-        """The visit that a request is; None where the request is not a visitor's, or the container is not a site."""
+        """Returns the SiteRequest for a request, or None if the client is not a visitor or the container is not a
+        site."""
         if environ["REQUEST_METHOD"] not in ("GET", "HEAD") or S3_REQUEST in environ:
             return None
         is_by_link = TEMP_URL_PREFIX in environ
@@ -126,9 +129,9 @@ class Visit:
             if not self._environ["PATH_INFO"].endswith("/"):
                 if self._web.index or self._web.has_listings:
                     return self._redirect()
-                return self._missing() if self._web.refuses_listings else self._own()
+                return self._missing() if self._web.refuses_listings else self._forward()
             return self._directory()
-        found = self._own()
+        found = self._forward()
         if is_success(found.status) and not self._marks_directory(found):
             return found
         if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
@@ -140,12 +143,12 @@ class Visit:
             return self._redirect()
         return self._missing()
 
-    # What may be shown
+    # Responses
 
     def _directory(self) -> Response | SubResponse:
-        """The index of a directory, else its listing, else an error."""
+        """Returns the index of a directory, or else its listing, or else an error."""
         if self._web.index:
-            index = self._ask(self._name + self._web.index, headers=self._conditions())
+            index = self._fetch(self._name + self._web.index, headers=self._conditions())
             if index.status != HTTPStatus.NOT_FOUND:
                 return self._error(index) if index.status in _ERRORS else index
             index.close()
@@ -163,11 +166,11 @@ class Visit:
             return self._error(found) if found.status in _ERRORS else found
         if not found and self._name and "marker" not in query:
             return self._missing()
-        text = render(self._web, self._shown(found, given), found).encode("utf-8", "replace")
+        text = render(self._web, self._directory_page(found, given), found).encode("utf-8", "replace")
         headers = {"content-type": _HTML, "content-length": str(len(text))}
         return Response(HTTPStatus.OK, headers, b"" if self._environ["REQUEST_METHOD"] == "HEAD" else text)
 
-    def _shown(self, rows: list[dict[str, object]], given: dict[str, str]) -> Directory:
+    def _directory_page(self, rows: list[dict[str, object]], given: dict[str, str]) -> Directory:
         prefix = self._environ.get(TEMP_URL_PREFIX)
         is_by_link = prefix is not None
         signed = {name: given[name] for name in _SIGNED if name in given} if is_by_link else {}
@@ -181,10 +184,10 @@ class Visit:
         return self._error(Response(HTTPStatus.NOT_FOUND, {"content-type": _HTML}, b"<html><h1>Not Found</h1></html>"))
 
     def _error(self, plain: Response | SubResponse) -> Response | SubResponse:
-        """The site's own page of this error, where it has one."""
+        """Returns the site's custom page for this error if it has one, or else `plain`."""
         if not self._web.error:
             return plain
-        found = self._ask(f"{plain.status}{self._web.error}", method="GET")
+        found = self._fetch(f"{plain.status}{self._web.error}", method="GET")
         if not is_success(found.status):
             found.close()
             return plain
@@ -200,11 +203,11 @@ class Visit:
         return Response(plain.status, headers, b"" if self._environ["REQUEST_METHOD"] == "HEAD" else body)
 
     def _redirect(self) -> Response:
-        """To the same path with a slash, or every link of the page would lead astray."""
-        # As the client sent it: filters on the way have added to the query, and domain_remap to the path.
+        """Redirects to the same path with a trailing slash, without which the page's relative links would be wrong."""
+        # Use the target as the client sent it. Filters have since added to the query, and domain_remap to the path.
         path, _, query = _origin_form(self._environ[RAW_TARGET]).partition("?")
         if not self._name:
-            # Asks a container for its listing, and is nothing to the page of a site.
+            # format= selects the format of a container listing, and has no meaning for a web page.
             query = "&".join(part for part in query.split("&") if not part.startswith("format="))
         location = self._base() + quote(f"{path}/" + (f"?{query}" if query else ""), safe=_TARGET, encoding="latin-1")
         response = page(HTTPStatus.MOVED_PERMANENTLY, f"It stands at {location}", {"location": location})
@@ -213,7 +216,8 @@ class Visit:
         return response
 
     def _base(self) -> str:
-        """Scheme and host of the site as its visitors know it; nothing for one who names no host (HTTP/1.0)."""
+        """Returns the scheme and host under which visitors reach the site, or '' if the request has no Host
+        (HTTP/1.0)."""
         if urlsplit(self._url_base).netloc:
             return self._url_base
         host = self._environ.get(CLIENT_HOST) or self._environ.get("HTTP_HOST")
@@ -222,29 +226,31 @@ class Visit:
         scheme = self._url_base.rstrip(":") or url_scheme(self._environ)
         return f"{scheme}://{quote(host, safe=_HOST)}"
 
-    # Asking
+    # Subrequests
 
-    def _own(self) -> SubResponse:
+    def _forward(self) -> SubResponse:
         return call(self._app, self._environ)
 
-    def _ask(self, name: str, method: str = "", headers: dict[str, str] | None = None) -> SubResponse:
-        """An object of the site, in the visitor's name."""
+    def _fetch(self, name: str, method: str = "", headers: dict[str, str] | None = None) -> SubResponse:
+        """Requests an object of the site with the visitor's permissions."""
         return call(self._app, self._child(f"/{name}", method or self._environ["REQUEST_METHOD"], headers=headers))
 
     def _rows(self, query: dict[str, str]) -> list[dict[str, object]] | SubResponse:
-        """The rows of a page of the container's listing, or the answer where that was not a listing."""
-        answer = call(self._app, self._child("", "GET", urlencode(query, errors="surrogateescape")))
-        if not is_success(answer.status):
-            return answer
-        rows = json.loads(answer.read(_LISTING_BYTES) or b"[]")
+        """Returns one page of the container's listing, or the response if the request failed."""
+        response = call(self._app, self._child("", "GET", urlencode(query, errors="surrogateescape")))
+        if not is_success(response.status):
+            return response
+        rows = json.loads(response.read(_LISTING_BYTES) or b"[]")
         assert isinstance(rows, list)
         return rows
 
     def _is_directory(self) -> bool:
-        """Whether names begin with this one and a slash, as far as the visitor may know: who may not list can still
-        read an index."""
+        """Returns whether any object that the visitor can see has this name and a slash as its prefix.
+
+        The index is tried first, because a visitor who may not list the container may still read it.
+        """
         if self._web.index:
-            index = self._ask(f"{self._name}/{self._web.index}", method="HEAD")
+            index = self._fetch(f"{self._name}/{self._web.index}", method="HEAD")
             index.close()
             if is_success(index.status):
                 return True
@@ -263,19 +269,19 @@ class Visit:
         return child
 
     def _conditions(self) -> dict[str, str]:
-        """An index is read under the conditions and the range of the directory it stands for."""
+        """Returns the conditional and Range headers of the directory request, which apply to its index."""
         names = ("if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range")
         keys = {name: f"HTTP_{name.upper().replace('-', '_')}" for name in names}
         return {name: self._environ[key] for name, key in keys.items() if key in self._environ}
 
-    def _marks_directory(self, answer: SubResponse) -> bool:
-        headers = answer.headers
+    def _marks_directory(self, response: SubResponse) -> bool:
+        headers = response.headers
         kind = headers.get("content-type", "").partition(";")[0].strip()
         return kind == self._web.directory_type and int(headers.get("content-length") or 0) <= 1
 
 
 def _origin_form(target: str) -> str:
-    """Path and query of a request target, which may be a whole URL."""
+    """Returns the path and query of a request target, which may be an absolute URL."""
     return target if target.startswith("/") else "/" + target.partition("://")[2].partition("/")[2]
 
 

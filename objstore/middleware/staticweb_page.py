@@ -1,7 +1,7 @@
-"""The page that shows a directory: HTML of one page of a container's listing. Pure.
+"""The HTML rendering of one page of a directory listing. This module does no I/O.
 
-Whatever comes from names or metadata is escaped. Links to objects start with ./ so that no name becomes a scheme
-(javascript:…); the stylesheet's does where its name could.
+All text from names and metadata is escaped. Links to objects start with ./ so that a name cannot act as a URL scheme
+(javascript:…). The stylesheet link gets the same prefix if its name could.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _DIRECTORY_TYPE = "application/directory"
 
 @dataclass(frozen=True, slots=True)
 class Web:
-    """What a container says of its site (X-Container-Meta-Web-…, values as text)."""
+    """The website configuration of a container (X-Container-Meta-Web-…), with values as text."""
 
     index: str = ""
     error: str = ""
@@ -42,7 +42,10 @@ class Web:
 
     @classmethod
     def of(cls, metadata: Mapping[str, str]) -> Web | None:
-        """metadata: names lower case without prefix, values as text. None: this container is not a site."""
+        """Returns the configuration, or None if the container is not a site.
+
+        metadata: The container's metadata, with lower-case names without their prefix, and values as text.
+        """
         index, error = metadata.get("web-index", "").strip(), metadata.get("web-error", "").strip()
         listings = metadata.get("web-listings", "").strip()
         if not (index or error or listings):
@@ -60,8 +63,13 @@ class Web:
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """title: what is shown, as text. prefix: the names' common beginning, '' or ending with a slash. query: what every
-    link carries on, '' or without a question mark. next_marker: '' at the end."""
+    """The context of one page of a directory listing.
+
+    title: The displayed path, as text.
+    prefix: The common prefix of the names. It is '' or ends with a slash.
+    query: The query string that every link carries, without a question mark, or ''.
+    next_marker: The marker of the next page, or '' on the last page.
+    """
 
     title: str
     prefix: str
@@ -71,7 +79,7 @@ class Directory:
 
 
 def render(web: Web, directory: Directory, rows: Iterable[Mapping[str, Any]]) -> str:
-    """rows: of the JSON listing, with delimiter /."""
+    """Returns the HTML page for the rows of a JSON listing that was requested with the delimiter /."""
     shown = web.label.rstrip("/") + "/" + directory.prefix if web.label else directory.title
     title = escape(f"Listing of {shown}")
     tail = f"?{directory.query}" if directory.query else ""
@@ -98,7 +106,7 @@ def _style(web: Web, directory: Directory) -> str:
         return f"  <style>\n{_STYLE}  </style>\n"
     link = quote(web.css, safe=_URL)
     if not _IS_ABSOLUTE(link):
-        # It lies in the container's root. Only a colon in front of all slashes could make a scheme of its name.
+        # The name is relative to the container's root. It can only act as a scheme if a colon precedes all slashes.
         up = "../" * directory.prefix.count("/")
         link = (up or ("./" if ":" in link.partition("/")[0] else "")) + link
     return f'  <link rel="stylesheet" type="text/css" href="{escape(link)}">\n'
@@ -131,7 +139,7 @@ def _date(row: Mapping[str, Any]) -> str:
 
 
 def human_size(size_bytes: int) -> str:
-    """1 bytes, 1023 bytes, 1.0 KB, …"""
+    """Formats a size: 1 bytes, 1023 bytes, 1.0 KB, …"""
     size = float(size_bytes)
     for unit in _UNITS:
         if size < 1024 or unit == _UNITS[-1]:

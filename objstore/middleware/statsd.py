@@ -1,4 +1,4 @@
-"""From settings to a StatsD sender: for the filters that have something to tell, and for who builds servers."""
+"""The construction of a StatsD sender from settings, for filters and for the code that assembles servers."""
 
 from __future__ import annotations
 
@@ -11,8 +11,11 @@ _log = logging.getLogger("objstore.statsd")
 
 
 def sender_of(settings: StatsdSettings) -> Statsd | None:
-    """None where nothing is configured, and where the host's name has no address (said in the log): a server must not
-    stay down because of who watches it. Called after the fork."""
+    """Returns a sender, or None if StatsD is not configured. Call this after the fork.
+
+    If the host cannot be resolved, the function logs a warning and returns None, because a monitoring problem must not
+    prevent a server from starting.
+    """
     if not settings.log_statsd_host:
         return None
     rate = settings.log_statsd_default_sample_rate * settings.log_statsd_sample_rate_factor

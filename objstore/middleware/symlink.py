@@ -1,10 +1,13 @@
-"""symlink: objects that lead to others. See doc/formats/objects.md.
+"""The symlink filter, for objects that point to other objects. See doc/formats/objects.md.
 
-A link is an empty object with the target in system metadata. GET and HEAD follow it: whatever the link's own answer is
-(a condition or a range may have been about its zero bytes), the same question is asked of the target, with the client's
-rights there. A static link also names the target's ETag, and leads nowhere (409) once that is another. A link that the
-system made for a version of an object does not count against the limit of links in a row, and leads into
-the versions container of its own container whoever may read it here.
+A symlink is an empty object with its target in system metadata. GET and HEAD follow it by sending the same request to
+the target, with the client's permissions on the target. The status of the link's own response is ignored, because a
+condition or range may have been evaluated against its empty body.
+
+A static link also records the target's ETag, and returns 409 once the target has a different one.
+
+A link that versioning created does not count towards the limit on chained links. Any client that may read such a link
+may follow it into the versions container of the same container.
 """
 
 from __future__ import annotations
@@ -42,22 +45,23 @@ _SYSMETA = "x-object-sysmeta-"
 _STORED = {_SYSMETA + name[2:]: name for name in (TARGET, TARGET_ACCOUNT, TARGET_ETAG, TARGET_BYTES)}
 SYS_TARGET, SYS_ACCOUNT, SYS_ETAG, SYS_BYTES = _STORED
 LINK_HEADERS = {shown: stored for stored, shown in _STORED.items()}
-"""What a link says of its target, to the system metadata that holds it."""
+"""Maps each client header that describes a target to the system metadata that stores it."""
 VERSION_PATH = "x-backend-version-name"
-"""Told to the filter above: the version (a name in the versions container, percent-encoded) a link of its led to."""
+"""The response header that tells the versioning filter which version its link resolved to. The value is a
+percent-encoded name in the versions container."""
 LOOP_EXTEND = _SYSMETA + "symloop-extend"
 ALLOW_RESERVED = _SYSMETA + "allow-reserved-names"
 OVERRIDE_ETAG = ROW_ETAG
 _SYS_TITLE = "X-Object-Sysmeta-Symlink-Target"
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
 DEFAULT_TYPE = "application/symlink"
-_HOPS_AT_MOST = 10
-"""Links of the system count nothing, but even they end somewhere."""
+_HOPS_MAX = 10
+"""The limit on all hops, including the system's links, which do not count towards symloop_max."""
 _ROW_PARAMETERS = ("symlink_target", "symlink_target_account", "symlink_target_etag", "symlink_target_bytes")
 _SLO_SIZE = "x-object-sysmeta-slo-size"
 _LARGE_ETAGS = ("s3_etag", "slo_etag")
 RowEtags = tuple[tuple[str, str], ...]
-"""(name, value) of the ETags that the row of a large object has beside its MD5."""
+"""(name, value) of each ETag that the listing row of a large object has in addition to its MD5."""
 
 
 @dataclass(frozen=True)
@@ -67,7 +71,7 @@ class SymlinkSettings(Settings):
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """Where a link leads: names are text; etag '' for a dynamic one."""
+    """The target of a symlink. The names are text, and `etag` is '' for a dynamic link."""
 
     account: str
     container: str
@@ -78,7 +82,7 @@ class Link:
 
     @classmethod
     def of(cls, headers: dict[str, str], own: ClientPath) -> Link | None:
-        """The link in a stored object's headers."""
+        """Returns the target in a stored object's headers, or None if the object is not a symlink."""
         target = headers.get(SYS_TARGET)
         if not target:
             return None
@@ -97,7 +101,7 @@ class Link:
         return f"/{version}/{self.account}/{self.container}/{self.obj}"
 
     def is_own_version(self, own: ClientPath) -> bool:
-        """Whether it leads from an object to a version of an object of the same container."""
+        """Returns whether the target is in the versions container of the link's own container."""
         return (
             self.may_be_reserved
             and self.account == own.account
@@ -105,7 +109,7 @@ class Link:
         )
 
     def version_id(self, own: ClientPath) -> str:
-        """Of the version that it leads to; '' where it does not lead from an object to one of its versions."""
+        """Returns the id of the version that the link points to, or '' if the link was not created by versioning."""
         found = parse_version_name(self.obj) if self.is_own_version(own) else None
         return found[1] if found is not None else ""
 
@@ -146,66 +150,67 @@ class Symlink:
                     return refused.response(environ, start_response)
         return self._app(environ, start_response)
 
-    # Following
+    # Following links
 
     def _read(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        answer = call(self._app, environ)
-        if not _is_link(answer.header_list):
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
+        response = call(self._app, environ)
+        if not _is_link(response.header_list):
+            start_response(response.status_line, response.header_list)
+            return response.body
         if parameter(environ, "symlink") == "get":
-            start_response(answer.status_line, _shown(answer))
-            return answer.body
+            start_response(response.status_line, _link_headers(response))
+            return response.body
         try:
-            answer, version_headers = self._follow(environ, path, answer)
+            response, version_headers = self._follow(environ, path, response)
         except _Refused as refused:
             return refused.response(environ, start_response)
-        start_response(answer.status_line, [*answer.header_list, *version_headers])
-        return answer.body
+        start_response(response.status_line, [*response.header_list, *version_headers])
+        return response.body
 
     def _follow(
-        self, environ: Environ, path: ClientPath, answer: SubResponse
+        self, environ: Environ, path: ClientPath, response: SubResponse
     ) -> tuple[SubResponse, list[tuple[str, str]]]:
-        """(the answer at the end of the links, headers that tell where that is). Raises _Refused."""
+        """Follows a chain of links. Returns (final response, headers that identify its object). Raises _Refused."""
         counted, location = 0, ""
         version_headers: list[tuple[str, str]] = []
-        asked = environ
-        for _ in range(_HOPS_AT_MOST):
+        hop = environ
+        for _ in range(_HOPS_MAX):
             try:
-                link = Link.of(answer.headers, path)
+                link = Link.of(response.headers, path)
             except BadRequest:
-                answer.discard()
+                response.discard()
                 raise _Refused(_text(HTTPStatus.CONFLICT, "The link leads to what is no name.")) from None
             if link is None:
-                return answer, [("Content-Location", location), *version_headers] if location else []
-            answer.discard()
+                return response, [("Content-Location", location), *version_headers] if location else []
+            response.discard()
             counted += not link.extends_loop
             if counted > self._loop_max:
                 break
             next_path = link.path(path.version)
             version_id = link.version_id(path)
             if version_id:
-                # The filter above shows the id of an object that it was asked for; of one that a link led to, we do.
+                # The versioning filter reports the version id of the requested object. For an object that was reached
+                # through another link, the id is reported here.
                 version_headers = version_headers or [
                     (VERSION_ID, version_id) if location else (VERSION_PATH, quoted(link.obj))
                 ]
                 location = with_id(f"/{path.version}/{path.account}/{path.container}/{path.obj}", version_id)
             else:
                 location = quoted(next_path)
-            asked = _asked_there(asked, link, path, next_path)
-            answer = call(self._app, asked)
-            problem = _static_problem(answer, link)
+            hop = _next_hop(hop, link, path, next_path)
+            response = call(self._app, hop)
+            problem = _static_problem(response, link)
             if problem:
-                answer.discard()
+                response.discard()
                 raise _Refused(_text(HTTPStatus.CONFLICT, problem, {"content-location": location}))
-            path = client_path_of(asked) or path
+            path = client_path_of(hop) or path
         why = f"Too many levels of symbolic links, maximum allowed is {self._loop_max}"
         raise _Refused(_text(HTTPStatus.CONFLICT, why))
 
-    # Making
+    # Creating links
 
     def _put(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        container, obj, account = self._wanted(environ, path)
+        container, obj, account = self._pop_target(environ, path)
         if Request(environ).has_body():
             raise _Refused(_text(HTTPStatus.BAD_REQUEST, "Symlink requests require a zero byte body"))
         etag = environ.pop(environ_key(TARGET_ETAG), "").strip().strip('"')
@@ -215,7 +220,7 @@ class Symlink:
         if account != path.account:
             stored[SYS_ACCOUNT] = quoted(account)
         if etag and environ.get(keys.SYNCED) and stated_bytes.isascii() and stated_bytes.isdigit():
-            # Whoever brings it may not look at the target, which may come later; every GET compares the ETag.
+            # Container sync may not read the target, which may also arrive later. Every GET still checks the ETag.
             stored |= {SYS_ETAG: etag, SYS_BYTES: stated_bytes}
         elif etag:
             size, etags = self._checked_target(environ, path, account, container, obj, etag)
@@ -225,8 +230,8 @@ class Symlink:
         store_link(environ, stored, etags)
         return self._app(environ, start_response)
 
-    def _wanted(self, environ: Environ, path: ClientPath) -> tuple[str, str, str]:
-        """(container, object, account) of the headers, taken out of the environ. Raises _Refused."""
+    def _pop_target(self, environ: Environ, path: ClientPath) -> tuple[str, str, str]:
+        """Removes the target headers from the environ and returns (container, object, account). Raises _Refused."""
         text = environ.pop(environ_key(TARGET))
         given = environ.pop(environ_key(TARGET_ACCOUNT), "")
         try:
@@ -248,20 +253,22 @@ class Symlink:
     def _checked_target(
         self, environ: Environ, path: ClientPath, account: str, container: str, obj: str, etag: str
     ) -> tuple[str, RowEtags]:
-        """(bytes, row_etags_of()) of a static link's target, which must be there with that ETag. Takes its type for the
-        link's. Raises _Refused."""
+        """Verifies that a static link's target exists with this ETag, and returns its (size, row_etags_of()).
+
+        The link gets the target's content type unless the request has one. Raises _Refused.
+        """
         name = f"/{path.version}/{account}/{container}/{obj}"
         child = child_environ(
             environ, "HEAD", wsgi_of(name), source=SOURCE, query="symlink=get", headers={"x-newest": "true"}
         )
-        answer = call(self._app, child)
-        answer.discard()
-        headers = answer.headers
+        response = call(self._app, child)
+        response.discard()
+        headers = response.headers
         location = {"content-location": quoted(name)}
-        if not answer.is_success:
+        if not response.is_success:
             known = {name: headers[name] for name in ("www-authenticate",) if name in headers}
-            missing = answer.status == HTTPStatus.NOT_FOUND
-            status = HTTPStatus.CONFLICT if missing else answer.status
+            missing = response.status == HTTPStatus.NOT_FOUND
+            status = HTTPStatus.CONFLICT if missing else response.status
             raise _Refused(_text(status, "The target of a static link must exist.", location | known))
         found = _effective_etag(headers)
         if found != etag:
@@ -276,37 +283,40 @@ class Symlink:
         return size, row_etags_of(headers)
 
     def _post(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """A link takes metadata of its own, but whoever posts to it mostly means what it leads to: 307 says where."""
+        """Applies a POST. For a link, the response is a 307 to the target, which the client usually meant to update."""
         if environ_key(TARGET) in environ:
             raise _Refused(_text(HTTPStatus.BAD_REQUEST, "A PUT request is required to set a symlink target"))
-        answer = call(self._app, environ)
-        link = Link.of(answer.headers, path) if _is_link(answer.header_list) else None
-        if link is None or not answer.is_success:
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        answer.discard()
+        response = call(self._app, environ)
+        link = Link.of(response.headers, path) if _is_link(response.header_list) else None
+        if link is None or not response.is_success:
+            start_response(response.status_line, response.header_list)
+            return response.body
+        response.discard()
         why = "The requested POST was applied to a symlink. POST directly to the target to apply requested metadata."
-        private = {name: value for name, value in answer.headers.items() if name.startswith(_SYSMETA)}
+        private = {name: value for name, value in response.headers.items() if name.startswith(_SYSMETA)}
         target = {"location": quoted(link.path(path.version))}
         if link.etag:
-            target[TARGET_ETAG] = link.etag  # What is there now may be another object than the link means.
+            target[TARGET_ETAG] = link.etag  # The target may have been replaced since the link was created.
         return page(HTTPStatus.TEMPORARY_REDIRECT, why, private | target)(environ, start_response)
 
 
 def row_etags_of(headers: Mapping[str, str]) -> RowEtags:
-    """Of a static large object that a stored object is, or leads to; nothing for any other."""
+    """Returns the listing ETags of a static large object or of a link to one, or () for any other object."""
     return row_etags(headers.get(OVERRIDE_ETAG, ""))
 
 
 def row_etags(text: str) -> RowEtags:
-    """The same, of the ETag for its row."""
+    """Returns the large-object ETags in the etag column of a listing row."""
     parameters = split(text)[1]
     return tuple([(name, parameters[name]) for name in _LARGE_ETAGS if name in parameters])
 
 
 def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -> None:
-    """Make a PUT's environ that of a link; stored: system metadata, names as SYS_TARGET and its like. etags: of what
-    a static one leads to, for its row."""
+    """Makes a PUT store a symlink.
+
+    stored: The link's system metadata, under names such as SYS_TARGET.
+    etags: The listing ETags of a static link's target, for the link's own row.
+    """
     for name, value in stored.items():
         environ[environ_key(name)] = value
     row = [(name[len(_SYSMETA) :].replace("-", "_"), stored[name]) for name in _STORED if name in stored]
@@ -315,7 +325,7 @@ def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -
 
 
 def show_target(row: Row, version: str, account: str) -> None:
-    """A link's row as clients see it."""
+    """Converts the listing row of a link to the form that clients see."""
     found = taken(row, _ROW_PARAMETERS)
     if "symlink_target" not in found:
         return
@@ -328,29 +338,30 @@ def show_target(row: Row, version: str, account: str) -> None:
 
 
 def _is_link(headers: list[tuple[str, str]]) -> bool:
-    """Runs for every GET: the proxy's names are in title case."""
+    """Returns whether a response is for a symlink. This runs for every GET, so the proxy's title case is tried
+    first."""
     for name, _ in headers:
         if len(name) == 31 and (name == _SYS_TITLE or name.lower() == SYS_TARGET):
             return True
     return False
 
 
-def _shown(answer: SubResponse) -> list[tuple[str, str]]:
-    """The headers of a link itself: its target under the names by which it can be PUT again."""
+def _link_headers(response: SubResponse) -> list[tuple[str, str]]:
+    """Returns the headers of a link itself, with its target under the names that a PUT accepts."""
     found = []
-    for name, value in answer.header_list:
+    for name, value in response.header_list:
         lower = name.lower()
         if lower == "content-type":
             value = value.partition(";swift_bytes=")[0]
         if lower not in _STORED:
             found.append((name, value))
-    headers = answer.headers
+    headers = response.headers
     return [*found, *((shown.title(), headers[stored]) for stored, shown in _STORED.items() if stored in headers)]
 
 
-def _asked_there(asked: Environ, link: Link, path: ClientPath, next_path: str) -> Environ:
-    """The question for the next hop. Whoever was let through to the link by its name alone is asked again."""
-    child = {**asked, "PATH_INFO": wsgi_of(next_path)}
+def _next_hop(hop: Environ, link: Link, path: ClientPath, next_path: str) -> Environ:
+    """Returns the request for the next hop. A pre-authorization for the link's path does not extend to the target."""
+    child = {**hop, "PATH_INFO": wsgi_of(next_path)}
     for key in (keys.AUTHORIZE_OVERRIDE, keys.ACL, keys.PATH, "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"):
         child.pop(key, None)
     if link.may_be_reserved:
@@ -363,9 +374,12 @@ def _asked_there(asked: Environ, link: Link, path: ClientPath, next_path: str) -
     return child
 
 
-def _static_problem(answer: SubResponse, link: Link) -> str:
-    """Why a static link leads nowhere, or ''. An answer without an ETag is about something else, such as rights."""
-    headers = answer.headers
+def _static_problem(response: SubResponse, link: Link) -> str:
+    """Returns the reason why the target of a static link does not match, or ''.
+
+    A response without an ETag, such as a denial, is not a mismatch.
+    """
+    headers = response.headers
     if not link.etag or "etag" not in headers:
         return ""
     found = _effective_etag(headers)
@@ -373,8 +387,7 @@ def _static_problem(answer: SubResponse, link: Link) -> str:
 
 
 def _effective_etag(headers: dict[str, str]) -> str:
-    """The ETag that a static link to this object must name: for an object that is a static link itself, the one that
-    it names."""
+    """Returns the ETag that a static link to this object must name. For a static link, that is its target's ETag."""
     return headers.get(SYS_ETAG) or headers.get(TARGET_ETAG) or headers.get("etag", "").strip('"')
 
 

@@ -1,9 +1,11 @@
-"""tempauth: users from the ini file, tokens for them, and who may do what (A5.20, A2.6, A1.6).
+"""The tempauth filter, which issues tokens to the users in the ini file and authorizes their requests.
 
-GET <auth_prefix>v1.0 with X-Auth-User and X-Auth-Key gives a token. Every other request leaves this filter with the
-groups of its token in REMOTE_USER and with Access.authorize as the AUTHORIZE service, which the proxy calls once it
-knows the ACL that applies. Whom a token names is looked up in the configuration of this very moment: a removed user or
-a changed key ends it at once, and groups are never taken from it.
+GET <auth_prefix>v1.0 with X-Auth-User and X-Auth-Key returns a token. For every other request, the filter stores the
+user's groups in REMOTE_USER and installs TempauthAccess.authorize as the AUTHORIZE service, which the proxy calls once
+it knows the applicable ACL.
+
+The user that a token names is looked up in the current configuration. Removing the user or changing their key
+invalidates the token immediately, and groups are never read from the token.
 """
 
 from __future__ import annotations
@@ -56,14 +58,14 @@ _ACCESS_CONTROL = "HTTP_X_ACCOUNT_ACCESS_CONTROL"
 _REMOVE_ACCESS_CONTROL = "HTTP_X_REMOVE_ACCOUNT_ACCESS_CONTROL"
 _CORE_HEADER = "x-account-sysmeta-core-access-control"
 _CORE_KEY = "HTTP_X_ACCOUNT_SYSMETA_CORE_ACCESS_CONTROL"
-_OF_A_TOKEN = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url")
-_KNOWN_TOKENS = 4096
+_TOKEN_HEADERS = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url")
+_CACHED_TOKENS = 4096
 _RETRY_AFTER_S = 5
 
 
 @dataclass(frozen=True, slots=True)
 class _Member:
-    """A user of the current configuration, with what each request needs of it ready made."""
+    """A user of the current configuration, with the group list that each request needs already computed."""
 
     user: User
     groups: str
@@ -82,8 +84,13 @@ class Tempauth:
         throttle: Throttle | None = None,
         users: Users | None = None,
     ) -> None:
-        """default_key: a key of the cluster. Tokens are made with it when none is configured, and access keys derived
-        from it. source: where the section is read again. users: where users are kept; None: in the settings."""
+        """Creates the filter.
+
+        default_key: Returns a cluster-wide key. Access keys are derived from it, and it encrypts tokens if no other key
+        is configured.
+        source: The section to reload when the file changes.
+        users: An external user store, or None to use the users in the settings.
+        """
         self._users = users
         self._app = app
         self._now = now
@@ -91,12 +98,12 @@ class Tempauth:
         self._default_key = cache(default_key)
         self._throttle = throttle or Throttle()
         self._auth_prefix = "/" + settings.auth_prefix.strip("/") + "/" if settings.auth_prefix.strip("/") else "/"
-        self._known: dict[str, Statement] = {}
+        self._token_cache: dict[str, Statement] = {}
         self._configure(settings)
         self._live = LiveSection(source, self._reconfigure, now=now, logger=self._logger)
 
     def _configure(self, settings: TempauthSettings) -> None:
-        """All or nothing. Raises ConfigError."""
+        """Applies the settings, either completely or not at all. Raises ConfigError."""
         keys = TokenKeys(settings.sealing_keys() or [self._default_key()], settings.token_life)
         prefixes = settings.reseller_prefix
         self._settings = settings
@@ -107,10 +114,10 @@ class Tempauth:
         users = settings.users()
         self._members = {identity: _Member(user, user.granted(prefixes)) for identity, user in users.items()}
         self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key)
-        self._known.clear()
+        self._token_cache.clear()
 
     def _reconfigure(self, pairs: Mapping[str, str]) -> None:
-        """New options of the section, all or nothing. Raises ConfigError."""
+        """Applies new options of the section, either completely or not at all. Raises ConfigError."""
         kind = type(self._settings)
         known = kind.keys()
         own = {
@@ -127,7 +134,7 @@ class Tempauth:
         if environ.get(AUTHORIZE_OVERRIDE) and not self._settings.allow_overrides:
             withdraw_override(environ)
         if environ.get(AUTHORIZE_OVERRIDE):
-            # Only this request was let through: what filters ask on its behalf is still authorized (CVE-2026-71191).
+            # Only this request is pre-authorized. The subrequests that filters send for it are not (CVE-2026-71191).
             claim(environ, self._access.authorize)
             return self._app(environ, start_response)
         self._live.refresh()
@@ -135,12 +142,12 @@ class Tempauth:
             return self._call(environ, start_response)
         except UsersAway as error:
             self._logger.error("users cannot be looked up: %s", error)
-            away = answer(environ, HTTPStatus.SERVICE_UNAVAILABLE, "Who asks could not be found out; try again.")
-            away.headers["retry-after"] = str(_RETRY_AFTER_S)
-            return self._shown_to_scripts(environ, away)(environ, start_response)
+            unavailable = answer(environ, HTTPStatus.SERVICE_UNAVAILABLE, "Who asks could not be found out; try again.")
+            unavailable.headers["retry-after"] = str(_RETRY_AFTER_S)
+            return self._with_cors(environ, unavailable)(environ, start_response)
 
     def _call(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        """Raises UsersAway, before anything is asked of the application."""
+        """Handles a request. UsersAway can only be raised before the application is called."""
         if environ["PATH_INFO"].startswith(self._auth_prefix):
             return self._log_in(environ)(environ, start_response)
         token = environ.get("HTTP_X_AUTH_TOKEN", environ.get("HTTP_X_STORAGE_TOKEN"))
@@ -152,28 +159,29 @@ class Tempauth:
         claim(environ, self._access.authorize)
         if _ACCESS_CONTROL in environ or _REMOVE_ACCESS_CONTROL in environ:
             try:
-                self._take_account_acl(environ)
+                self._convert_account_acl(environ)
             except BadRequest as error:
                 text = {"content-type": "text/plain; charset=UTF-8"}
                 return Response(HTTPStatus.BAD_REQUEST, text, error.reason.encode())(environ, start_response)
         return self._app(environ, self._with_account_acl(environ, start_response))
 
-    # Who asks
+    # Authentication
 
     @property
     def access_keys(self) -> AccessKeys:
-        """http/access_keys: this filter's users for filters that verify signatures."""
+        """The users of this filter, for filters that verify signatures (http/access_keys.py)."""
         return self
 
     def find(self, key_id: str) -> AccessKey | None:
-        """Raises UsersAway."""
+        """Returns the valid access key with this id, or None. Raises UsersAway."""
         self._live.refresh()
         pair = self._pairs.find(key_id)
         if pair is not None:
             member = self._member(pair.identity) if pair.is_valid(self._now()) else None
             secret = pair.secret
         else:
-            # account:user and the user's key are a pair, as with Swift's S3 API. A directory tells nobody's password.
+            # As in Swift's S3 API, account:user and the user's key form a key pair. Directory users have no such pair,
+            # because a directory does not reveal passwords.
             member = self._members.get(key_id)
             secret = member.user.key if member is not None else ""
         if member is None:
@@ -192,11 +200,12 @@ class Tempauth:
         )
 
     def _has_account(self, name: str) -> bool:
-        """A directory cannot list its accounts, so any name may be one of them."""
+        """Returns whether an account may exist. A directory cannot list its accounts, so it matches any name."""
         return self._users is not None or any(name in each.groups.split(",") for each in self._members.values())
 
     def named(self, user: str) -> Identify | None:
-        """Raises UsersAway."""
+        """Returns a function that identifies a request as this user's, or None for an unknown user. Raises
+        UsersAway."""
         self._live.refresh()
         member = self._member(user)
         return None if member is None else lambda environ: self._identify(environ, member.groups)
@@ -216,54 +225,54 @@ class Tempauth:
             environ[RESELLER] = True
 
     def _groups(self, environ: Environ, token: str) -> str | None:
-        """The groups of a token's user, as they are configured now; None when the token is worth nothing (any more)."""
-        statement = self._known.get(token)
+        """Returns the current groups of a token's user, or None if the token is invalid or expired."""
+        claims = self._token_cache.get(token)
         now = environ.get(BEGAN_S) or self._now()
-        if statement is None:
-            statement = self._statement(environ, token, now)
-        if statement is None or now >= statement.expires:
-            self._known.pop(token, None)
+        if claims is None:
+            claims = self._claims(environ, token, now)
+        if claims is None or now >= claims.expires:
+            self._token_cache.pop(token, None)
             return None
-        member = self._member(statement.identity)
+        member = self._member(claims.identity)
         if member is None:
             return None
-        if statement.binding:
-            return member.groups if hmac.compare_digest(statement.binding, member.user.binding) else None
+        if claims.binding:
+            return member.groups if hmac.compare_digest(claims.binding, member.user.binding) else None
         return member.groups
 
     def _member(self, identity: str, *, fresh: bool = False) -> _Member | None:
-        """Raises UsersAway."""
+        """Returns the user with this account:user identity, or None. Raises UsersAway."""
         if self._users is None:
             return self._members.get(identity)
         user = self._users.find(identity, fresh=fresh)
         return None if user is None else _Member(user, user.granted(self._prefixes))
 
-    def _statement(self, environ: Environ, token: str, now: float) -> Statement | None:
+    def _claims(self, environ: Environ, token: str, now: float) -> Statement | None:
         for prefix in self._by_length:
             if not token.startswith(prefix):
                 continue
             bare = token[len(prefix) :]
-            statement = self._keys.read(bare, now)
-            if statement is not None:
-                if not statement.binding and not self._settings.accept_unbound_tokens:
+            claims = self._keys.read(bare, now)
+            if claims is not None:
+                if not claims.binding and not self._settings.accept_unbound_tokens:
                     return None
-                self._remember(token, statement)
-                return statement
+                self._remember(token, claims)
+                return claims
             if bare.startswith(NAMED):
-                return _named_statement(environ, prefix, token)
+                return _cached_claims(environ, prefix, token)
         return None
 
-    def _remember(self, token: str, statement: Statement) -> None:
-        if len(self._known) >= _KNOWN_TOKENS:
-            # The oldest quarter goes: dicts keep the order of insertion.
-            for old in list(self._known)[: _KNOWN_TOKENS // 4]:
-                del self._known[old]
-        self._known[token] = statement
+    def _remember(self, token: str, claims: Statement) -> None:
+        if len(self._token_cache) >= _CACHED_TOKENS:
+            # Evict the oldest quarter. Dicts preserve insertion order.
+            for old in list(self._token_cache)[: _CACHED_TOKENS // 4]:
+                del self._token_cache[old]
+        self._token_cache[token] = claims
 
     # Account ACLs
 
-    def _take_account_acl(self, environ: Environ) -> None:
-        """Turn the client's header into the system metadata that holds it. Raises BadRequest."""
+    def _convert_account_acl(self, environ: Environ) -> None:
+        """Converts the client's account ACL header to the system metadata that stores it. Raises BadRequest."""
         text = environ.pop(_ACCESS_CONTROL, None)
         is_removed = environ.pop(_REMOVE_ACCESS_CONTROL, None) is not None
         path = client_path_of(environ)
@@ -272,7 +281,7 @@ class Tempauth:
         environ[_CORE_KEY] = "" if is_removed or text is None else acl.clean_account(text_of(text))
 
     def _with_account_acl(self, environ: Environ, start_response: StartResponse) -> StartResponse:
-        """start_response that shows an account's ACL to its owner."""
+        """Wraps start_response to show an account's ACL to its owner."""
         path = client_path_of(environ)
         if path is None or path.account is None or path.container is not None:
             return start_response
@@ -287,22 +296,23 @@ class Tempauth:
 
         return start
 
-    # Tokens for keys
+    # Login
 
     def _log_in(self, environ: Environ) -> Response:
         scripts: ScriptRules | None = environ.get(SCRIPTS)
         if scripts is not None and environ["REQUEST_METHOD"] == "OPTIONS":
             return scripts.preflight(Request(environ), "GET, OPTIONS")
-        return self._shown_to_scripts(environ, self._give_token(environ))
+        return self._with_cors(environ, self._issue_token(environ))
 
-    def _shown_to_scripts(self, environ: Environ, response: Response) -> Response:
-        """The answer to a login, which the script of a page may read where the cluster lets its origin."""
+    def _with_cors(self, environ: Environ, response: Response) -> Response:
+        """Adds CORS headers to a login response, so that scripts from the origins that the cluster allows can read
+        it."""
         scripts: ScriptRules | None = environ.get(SCRIPTS)
         if scripts is not None and environ["PATH_INFO"].startswith(self._auth_prefix):
-            scripts.decorate(environ["HTTP_ORIGIN"], response.headers, _OF_A_TOKEN)
+            scripts.decorate(environ["HTTP_ORIGIN"], response.headers, _TOKEN_HEADERS)
         return response
 
-    def _give_token(self, environ: Environ) -> Response:
+    def _issue_token(self, environ: Environ) -> Response:
         if environ["REQUEST_METHOD"] != "GET":
             return answer(environ, HTTPStatus.METHOD_NOT_ALLOWED, "Tokens are asked for with GET.")
         version, _, rest = environ["PATH_INFO"][len(self._auth_prefix) :].partition("/")
@@ -321,28 +331,32 @@ class Tempauth:
         else:
             return page(HTTPStatus.BAD_REQUEST, "Expected v1.0 or v1/<account>/auth")
         member = self._member(text_of(f"{account}:{user}"), fresh=True) if colon and user else None
-        if not self._is_right(environ, member, key):
+        if not self._verify_key(environ, member, key):
             return unauthorized(environ, realm)
         assert member is not None
         return self._token_response(environ, member)
 
-    def _is_right(self, environ: Environ, member: _Member | None, key: str) -> bool:
-        """Whether the key is the user's; takes as long for a user that does not exist, and longer after failures."""
+    def _verify_key(self, environ: Environ, member: _Member | None, key: str) -> bool:
+        """Returns whether the key is the user's.
+
+        The comparison also runs for a user that does not exist, so that timing does not reveal user names. Repeated
+        failures add a delay.
+        """
         caller = environ.get("REMOTE_ADDR") or ""
         self._throttle.wait(caller)
         if self._users is None:
             expected = member.user.key.encode() if member is not None else b"\0"
-            is_right = hmac.compare_digest(expected, key.encode("latin-1", "replace"))
+            is_valid = hmac.compare_digest(expected, key.encode("latin-1", "replace"))
         else:
-            is_right = member is not None and _is_text(key) and self._users.is_right(member.user, text_of(key))
-        if not is_right:
+            is_valid = member is not None and _is_text(key) and self._users.is_right(member.user, text_of(key))
+        if not is_valid:
             self._throttle.failed(caller)
-        return is_right
+        return is_valid
 
     def _token_response(self, environ: Environ, member: _Member) -> Response:
         fresh = environ.get("HTTP_X_AUTH_NEW_TOKEN", "").lower() in ("true", "1", "yes", "on", "t", "y")
         user = member.user
-        # Readers take the second group for the user.
+        # Code that reads a token treats the second group as the user.
         groups = ",".join(dict.fromkeys([user.account, user.identity, *member.groups.split(",")]))
         bare, seconds = self._keys.issue(groups, user.binding, self._now(), fresh=fresh)
         token = self._prefixes[0] + bare
@@ -373,7 +387,7 @@ def _is_text(wsgi_text: str) -> bool:
 
 
 def _credentials_of_account(environ: Environ, account: str) -> tuple[str, str]:
-    """(account:user, key) of a request to v1/<account>/auth; ('', key) when the user is another account's."""
+    """Returns (account:user, key) of a request to v1/<account>/auth, or ('', key) for a user of another account."""
     key = environ.get("HTTP_X_STORAGE_PASS") or environ.get("HTTP_X_AUTH_KEY") or ""
     user = environ.get("HTTP_X_STORAGE_USER")
     if user:
@@ -382,8 +396,8 @@ def _credentials_of_account(environ: Environ, account: str) -> tuple[str, str]:
     return (name if name.partition(":")[0] == account and ":" in name else ""), key
 
 
-def _named_statement(environ: Environ, prefix: str, token: str) -> Statement | None:
-    """The statement that a Swift proxy stored in memcached for a token."""
+def _cached_claims(environ: Environ, prefix: str, token: str) -> Statement | None:
+    """Returns the claims that a Swift proxy stored in memcached for a token."""
     cache = environ.get(CACHE)
     value = cache.get(f"{prefix}/token/{token}") if cache is not None else None
     if not isinstance(value, list) or len(value) != 2 or not isinstance(value[1], str):

@@ -1,6 +1,6 @@
-"""Who may do what under tempauth: the groups of the user against the account, its ACL and the container's ACL.
+"""The authorization rules of tempauth, which match a user's groups against the account, its ACL and the container ACL.
 
-The proxy calls authorize() once it knows the container's ACL; the user's groups stand in REMOTE_USER by then.
+The proxy calls authorize() once it knows the container ACL. By then the user's groups are in REMOTE_USER.
 """
 
 from __future__ import annotations
@@ -31,31 +31,32 @@ _READS = ("GET", "HEAD")
 
 
 class Access:
-    """required: by reseller prefix, the group that its accounts demand, '' for none."""
+    """The authorizer of tempauth. `required` maps each reseller prefix to the group that its accounts require, or to
+    ''."""
 
     def __init__(self, required: Mapping[str, str]) -> None:
         self._required = required
         self._prefixes = ResellerPrefixes(required)
 
     def authorize(self, request: Request) -> Response | None:
-        """None lets the request through; a response refuses it. Sets OWNER."""
-        return self._prefixes.authorize(request, self._ground)
+        """Returns None to allow the request, or a response that denies it. Sets OWNER."""
+        return self._prefixes.authorize(request, self._grant_reason)
 
-    def _ground(self, request: Request, path: ClientPath, prefix: str) -> Ground | None:
+    def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> Ground | None:
         environ = request.environ
         user = environ.get(REMOTE_USER)
         if not user:
             return None
         groups = frozenset(user.split(","))
-        ground = self._ground_of_groups(request, path, prefix, groups)
-        if ground is None and (entries := groups & container_acl(environ).groups):
+        reason = self._reason_from_groups(request, path, prefix, groups)
+        if reason is None and (entries := groups & container_acl(environ).groups):
             return CONTAINER_LIST, entries
-        return ground
+        return reason
 
-    def _ground_of_groups(
+    def _reason_from_groups(
         self, request: Request, path: ClientPath, prefix: str, groups: frozenset[str]
     ) -> Ground | None:
-        """Rights that come from the user's own groups, or from the account's ACL."""
+        """Returns the reason for which the user's own groups or the account ACL allow the request, if any."""
         assert path.account is not None
         environ, method = request.environ, request.method
         bare = path.account[len(prefix) :]
@@ -66,14 +67,14 @@ class Access:
             if RESELLER_READER in groups and method in _READS:
                 return READS_ALL_ACCOUNTS
         if path.container is None and method in ("PUT", "DELETE"):
-            return None  # Making and deleting accounts is for reseller admins.
+            return None  # Only reseller administrators may create and delete accounts.
         required = self._required[prefix]
         if path.account in groups and (not required or required in groups):
             environ[OWNER] = True
             return ACCOUNT_OWNER
-        return self._ground_of_account(environ, path, method, groups)
+        return self._reason_from_account_acl(environ, path, method, groups)
 
-    def _ground_of_account(
+    def _reason_from_account_acl(
         self, environ: Environ, path: ClientPath, method: str, groups: frozenset[str]
     ) -> Ground | None:
         info = environ.get(INFO)

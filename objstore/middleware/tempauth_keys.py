@@ -1,14 +1,14 @@
-"""Access keys of tempauth's users: pairs of an id and a secret, by which S3 clients sign their requests.
+"""The access keys of tempauth users: pairs of an id and a secret, with which S3 clients sign their requests.
 
-Every user of the ini file has a **default** pair. It is derived from the cluster's hash secrets, the user's name and
-the user's key, so nothing is stored or sent to other nodes, and it ends when the user's key changes. Further pairs are
-options of the section:
+Every user in the ini file has a **default** pair. It is derived from the cluster's hash secrets, the user's name and
+the user's key, so it is neither stored nor sent to other nodes, and it becomes invalid when the user's key changes.
+Additional pairs are options of the section:
 
-    access_key_<ID> = <account:user> <secret> [until=<moment in UTC>] [name=<text>]
+    access_key_<ID> = <account:user> <secret> [until=<time in UTC>] [name=<text>]
     access_key_<ID> = <account:user> revoked
 
-Names are percent-encoded. A line is written once and may be revoked once, never changed or removed: so nodes can
-exchange their lines in any order, and a node that missed a revocation cannot undo it.
+Names are percent-encoded. A line is written once and may be revoked once, but is never otherwise changed or removed.
+Nodes can therefore exchange their lines in any order, and a node that missed a revocation cannot undo it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _EXPECTED = "<account:user> <secret> [until=2027-01-31T00:00:00Z] [name=…], or
 _REVOKED = "revoked"
 _ID = re.compile(r"[A-Za-z0-9]{3,128}")
 _SECRET = re.compile(r"[!-~]{16,128}")
-_MOMENT = "%Y-%m-%dT%H:%M:%SZ"
+_TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 _ID_PREFIX = "OBJ"
 _ID_BYTES, _SECRET_BYTES = 11, 25
 _NAME_MAX = 100
@@ -40,8 +40,12 @@ _NAME_MAX = 100
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
-    """identity: account:user. secret: "" for a pair that was revoked. until_s: when it ends, in seconds since 1970;
-    None: never."""
+    """An access key.
+
+    identity: The owner, as account:user.
+    secret: Empty if the pair was revoked.
+    until_s: The expiry in Unix seconds, or None if the pair never expires.
+    """
 
     id: str
     identity: str
@@ -55,7 +59,7 @@ class KeyPair:
 
     @property
     def value(self) -> str:
-        """Of its line."""
+        """The value of the pair's line in the ini file."""
         words = [quote(self.identity, safe=":@"), self.secret or _REVOKED]
         if self.until_s is not None:
             words.append(f"until={self.until}")
@@ -65,8 +69,8 @@ class KeyPair:
 
     @property
     def until(self) -> str:
-        """As people read it; "" for a pair without an end."""
-        return "" if self.until_s is None else datetime.fromtimestamp(self.until_s, UTC).strftime(_MOMENT)
+        """The expiry as an ISO 8601 time, or "" if the pair never expires."""
+        return "" if self.until_s is None else datetime.fromtimestamp(self.until_s, UTC).strftime(_TIME_FORMAT)
 
     @property
     def is_revoked(self) -> bool:
@@ -80,7 +84,7 @@ class KeyPair:
 
     @classmethod
     def parse(cls, option: str, value: str) -> KeyPair:
-        """Raises ValueError, without the value in its text."""
+        """Parses a line of the ini file. Raises ValueError, whose message never includes the value."""
         key_id = option.removeprefix(KEY_LINE)
         if _ID.fullmatch(key_id) is None:
             raise ValueError("an id has 3 to 128 letters and digits")
@@ -103,7 +107,7 @@ class KeyPair:
 
     @classmethod
     def make(cls, identity: str, until_s: int | None, name: str) -> KeyPair:
-        """A new one. Raises ValueError for a name that is none."""
+        """Creates a random pair. Raises ValueError if the name is too long or not printable."""
         if len(name) > _NAME_MAX or not (name.isprintable() or not name):
             raise ValueError(f"a name has {_NAME_MAX} characters at most, all printable")
         id_, secret = (secrets.token_bytes(size) for size in (_ID_BYTES, _SECRET_BYTES))
@@ -112,13 +116,13 @@ class KeyPair:
 
 def _seconds(text: str) -> int:
     try:
-        return int(datetime.strptime(text, _MOMENT).replace(tzinfo=UTC).timestamp())
+        return int(datetime.strptime(text, _TIME_FORMAT).replace(tzinfo=UTC).timestamp())
     except ValueError:
         raise ValueError("until= wants a moment such as 2027-01-31T00:00:00Z") from None
 
 
 def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Problem]]:
-    """The lines of access keys by id, and what is wrong with those that cannot be read. Other options are skipped."""
+    """Returns the access keys by id, and the problems of invalid access key lines. Other options are skipped."""
     found: dict[str, KeyPair] = {}
     problems: list[Problem] = []
     for option, value in options.items():
@@ -126,7 +130,7 @@ def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Pr
             try:
                 pair = KeyPair.parse(option, value)
             except ValueError as error:
-                # The value holds a secret: it is never repeated.
+                # The value contains a secret, so it is never shown.
                 problems.append(Problem(option, "***", _EXPECTED, str(error)))
             else:
                 found[pair.id] = pair
@@ -137,12 +141,12 @@ def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Pr
 
 
 def cluster_key(cluster: HashSecrets) -> bytes:
-    """What tempauth derives keys from: the same on all nodes."""
+    """Returns the key from which tempauth derives other keys. It is the same on all nodes."""
     return derived_key(cluster.prefix + b"\0" + cluster.suffix)
 
 
 def default_pair(key: bytes, user: User) -> KeyPair:
-    """key: cluster_key()."""
+    """Returns the default pair of a user. `key` is the result of cluster_key()."""
 
     def digest(purpose: str) -> bytes:
         text = f"objstore access key, {purpose}\0{user.identity}\0{user.key}"
@@ -152,8 +156,11 @@ def default_pair(key: bytes, user: User) -> KeyPair:
 
 
 def session_key(key: bytes, pair_id: str, secret: str) -> bytes:
-    """With which the temporary keys of a pair are made (http/access_keys). key: cluster_key(): the secret may be a
-    password, which whoever is given temporary keys could find by trying, were it all that goes in here."""
+    """Returns the key from which the temporary credentials of a pair are derived (http/access_keys.py).
+
+    key: The result of cluster_key(). The secret may be a password, and if it were the only input, a holder of temporary
+    credentials could find it by brute force.
+    """
     text = f"objstore temporary keys\0{pair_id}\0{secret}"
     return hmac.digest(key, text.encode("utf-8", "surrogateescape"), "sha256")
 
@@ -163,18 +170,22 @@ def _id_of(digest: bytes) -> str:
 
 
 def _secret_of(digest: bytes) -> str:
-    """Letters and digits: it stands in shells, URLs and configuration files as it is."""
+    """Encodes a secret as letters and digits, which need no quoting in shells, URLs or configuration files."""
     return base64.b32encode(digest[:_SECRET_BYTES]).decode().lower()
 
 
 class KeyPairs:
-    """All pairs that are known, by id."""
+    """All known pairs, by id."""
 
     def __init__(self, lines: Mapping[str, KeyPair], users: Iterable[User], key: Callable[[], bytes]) -> None:
-        """users: those who have a default pair. key: gives cluster_key(); not asked where there is nobody."""
+        """Indexes the configured pairs and the default pairs.
+
+        users: The users that have a default pair.
+        key: Returns cluster_key(). It is not called if there are no users.
+        """
         defaults = (default_pair(key(), user) for user in users)
         self._pairs = {pair.id: pair for pair in defaults} | dict(lines)
 
     def find(self, key_id: str) -> KeyPair | None:
-        """Also one that is over."""
+        """Returns the pair with this id, even if it has expired or was revoked."""
         return self._pairs.get(key_id)

@@ -1,4 +1,4 @@
-"""The options of [filter:tempauth], and what they add up to: prefixes, their rules, and the keys of tokens."""
+"""The options of [filter:tempauth], and the prefixes, required groups and token keys derived from them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _REQUIRE_GROUP = "_require_group"
 
 
 def _reseller_prefixes(value: str) -> tuple[str, ...]:
-    """'AUTH, SERVICE_' -> ('AUTH_', 'SERVICE_'); '' in quotes is the empty prefix; a repeated one counts once."""
+    """Parses 'AUTH, SERVICE_' as ('AUTH_', 'SERVICE_'). A quoted '' is the empty prefix, and duplicates are dropped."""
     found: list[str] = []
     for item in value.split(",") if value.strip() else [""]:
         name = item.strip().strip("'\"").rstrip("_")
@@ -37,9 +37,9 @@ _keys = Kind(_fernet_keys, "Fernet keys (32 bytes in base64url) separated by com
 
 @dataclass(frozen=True)
 class TempauthSettings(Settings):
-    """Users are lines of the form user_<account>_<user> = <key> [group ...] [storage_url], or user64_ with both names
-    in base64. Their access keys for S3 are lines access_key_<ID>, which objstore user writes. A prefix's own rule is
-    <PREFIX>_require_group = <group>."""
+    """Define each user as user_<account>_<user> = <key> [group ...] [storage_url], or with user64_ and both names in
+    base64. S3 access keys are access_key_<ID> lines, which `objstore user` writes. To require a group for a single
+    prefix, set <PREFIX>_require_group = <group>."""
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (*PREFIXES, KEY_PREFIX, KEY_LINE)
 
@@ -91,15 +91,15 @@ class TempauthSettings(Settings):
         return parse_users(self.extra)[0]
 
     def access_keys(self) -> dict[str, KeyPair]:
-        """Those that have a line, by id; revoked ones too."""
+        """Returns the access keys that have a line in the section, by id, including revoked keys."""
         return parse_pairs(self.extra)[0]
 
     def required_group(self, prefix: str) -> str:
-        """The group that accounts under a prefix demand, '' for none."""
+        """Returns the group that accounts under a prefix require, or ''."""
         return self.extra.get(prefix.rstrip("_") + _REQUIRE_GROUP, self.require_group).strip()
 
     def sealing_keys(self) -> list[bytes]:
-        """Keys of tokens, the one that makes them first; empty when none is configured."""
+        """Returns the configured token keys, if any. The first key encrypts new tokens."""
         by_id = {
             key[len(KEY_PREFIX) :]: value.strip() for key, value in self.extra.items() if key.startswith(KEY_PREFIX)
         }

@@ -1,6 +1,7 @@
-"""Slowing down whoever guesses keys: after a few wrong ones each further try from an address waits, up to 2 s.
+"""A login throttle that slows down key guessing.
 
-A wait holds one green thread and nothing else; right keys from other addresses are not touched. Per worker.
+After a few failures, each further attempt from the same address is delayed by up to 2 s. A delay occupies only one
+green thread and does not affect other addresses. Each worker counts separately.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ class Throttle:
         self._failures: dict[str, tuple[int, float]] = {}
 
     def wait(self, address: str) -> None:
-        """Before a key is looked at."""
+        """Delays the caller if its address has failed repeatedly. Call this before checking a key."""
         count, last = self._failures.get(address, (0, 0.0))
         if count < _FREE_FAILURES:
             return

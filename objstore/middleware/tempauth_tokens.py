@@ -1,12 +1,14 @@
-"""Tokens of tempauth: sealed statements that any worker with the keys can read, so nothing has to be remembered.
+"""The tokens of tempauth. A token contains encrypted claims that any worker with the keys can read, so none is stored.
 
     AUTH_ftk<Fernet>     plaintext: account,account:user[,group ...],.key:<binding>
-    AUTH_zftk<Fernet>    the same, deflated; used where it is shorter
-    AUTH_tk<32 hex>      a name only: what it stands for is in memcached, written by a Swift proxy
+    AUTH_zftk<Fernet>    the same, deflated; used if that is shorter
+    AUTH_tk<32 hex>      an opaque token, whose claims a Swift proxy has stored in memcached
 
-Fernet (github.com/fernet/spec) is base64url of: 0x80, 8 bytes of seconds, 16 of IV, AES-128-CBC, 32 of HMAC-SHA256.
-The time of issue is rounded down and the IV made from the content, so that whoever asks again is given the same token
-by every worker. Why, and what a token proves: doc/decisions/0006-tokens.md. See doc/formats/cache.md.
+A Fernet token (github.com/fernet/spec) is the base64url encoding of 0x80, an 8-byte time in seconds, a 16-byte IV, the
+AES-128-CBC ciphertext and a 32-byte HMAC-SHA256. The issue time is rounded down and the IV is derived from the content,
+so that a user who logs in again gets the same token from every worker.
+
+doc/decisions/0006-tokens.md gives the reasons and states what a token proves. See also doc/formats/cache.md.
 """
 
 from __future__ import annotations
@@ -33,7 +35,12 @@ _PLAINTEXT_BYTES = 65536
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """What a token says: who, bound to which key of that user ('' when it does not say), until when (seconds)."""
+    """The content of a token.
+
+    identity: The user, as account:user.
+    binding: Binds the token to the user's key; '' for an unbound token.
+    expires: The expiry in Unix seconds.
+    """
 
     identity: str
     binding: str
@@ -41,7 +48,7 @@ class Statement:
 
 
 def fernet_key(text: str) -> bytes:
-    """32 bytes of base64url, as Fernet.generate_key() makes them. Raises ValueError."""
+    """Decodes a 32-byte key from base64url, the format of Fernet.generate_key(). Raises ValueError."""
     try:
         key = base64.urlsafe_b64decode(text.encode() + b"=" * (-len(text) % 4))
     except (binascii.Error, UnicodeError):
@@ -52,62 +59,66 @@ def fernet_key(text: str) -> bytes:
 
 
 def derived_key(secret: bytes) -> bytes:
-    """A key for clusters whose operator configured none, from the cluster's hash secrets (RFC 5869)."""
+    """Derives a key from the cluster's hash secrets (RFC 5869), for clusters that have no configured key."""
     return HKDF(algorithm=SHA256(), length=32, salt=None, info=b"objstore tempauth tokens 1").derive(secret)
 
 
 class TokenKeys:
-    """keys: raw, 32 bytes each; the first seals, all of them open. life_s: of a token, from its time of issue."""
+    """The keys with which tokens are issued and read.
+
+    keys: Raw keys of 32 bytes each. The first encrypts, and all are tried for decryption.
+    life_s: The lifetime of a token, counted from its issue time.
+    """
 
     def __init__(self, keys: Sequence[bytes], life_s: int) -> None:
         assert keys
         self._first = keys[0]
-        self._openers = [Fernet(base64.urlsafe_b64encode(key)) for key in keys]
+        self._fernets = [Fernet(base64.urlsafe_b64encode(key)) for key in keys]
         self.life_s = life_s
 
     def issue(self, groups: str, binding: str, now: float, *, fresh: bool = False) -> tuple[str, int]:
-        """(token without its reseller prefix, seconds until it ends). fresh: one that nobody has yet."""
+        """Returns (token without its reseller prefix, seconds until it expires). With `fresh`, the token is unique."""
         plaintext = f"{groups},{_BINDING}{binding}".encode("utf-8", "surrogateescape")
         deflated = zlib.compress(plaintext, 9)
         kind, data = (DEFLATED, deflated) if len(deflated) < len(plaintext) - 16 else (PLAIN, plaintext)
         seconds = int(now)
         if not fresh:
             seconds -= seconds % max(1, self.life_s // _STEPS_PER_LIFE)
-        stamp = seconds.to_bytes(8, "big")
-        iv = os.urandom(16) if fresh else hmac.digest(self._first, b"iv" + stamp + data, "sha256")[:16]
-        return kind + _seal(self._first, stamp, iv, data), seconds + self.life_s - int(now)
+        issued_at = seconds.to_bytes(8, "big")
+        iv = os.urandom(16) if fresh else hmac.digest(self._first, b"iv" + issued_at + data, "sha256")[:16]
+        return kind + _encrypt(self._first, issued_at, iv, data), seconds + self.life_s - int(now)
 
     def read(self, text: str, now: float) -> Statement | None:
-        """What a token without its reseller prefix says; None when it is not a token of ours, or is over."""
+        """Returns the claims of a token, given without its reseller prefix, or None if it is invalid or expired."""
         if text.startswith(DEFLATED):
-            deflated, sealed = True, text[len(DEFLATED) :]
+            deflated, encrypted = True, text[len(DEFLATED) :]
         elif text.startswith(PLAIN):
-            deflated, sealed = False, text[len(PLAIN) :]
+            deflated, encrypted = False, text[len(PLAIN) :]
         else:
             return None
         try:
-            token = (sealed.rstrip("=") + "=" * (-len(sealed.rstrip("=")) % 4)).encode("ascii")
+            token = (encrypted.rstrip("=") + "=" * (-len(encrypted.rstrip("=")) % 4)).encode("ascii")
         except UnicodeError:
             return None
-        for opener in self._openers:
+        for fernet in self._fernets:
             try:
-                data = opener.decrypt_at_time(token, self.life_s, int(now))
-                issued = opener.extract_timestamp(token)
+                data = fernet.decrypt_at_time(token, self.life_s, int(now))
+                issued = fernet.extract_timestamp(token)
             except InvalidToken:
                 continue
-            return _statement(data, deflated, issued + self.life_s)
+            return _claims(data, deflated, issued + self.life_s)
         return None
 
 
-def _seal(key: bytes, stamp: bytes, iv: bytes, data: bytes) -> str:
+def _encrypt(key: bytes, issued_at: bytes, iv: bytes, data: bytes) -> str:
     padder = PKCS7(128).padder()
     encryptor = Cipher(algorithms.AES(key[16:]), modes.CBC(iv)).encryptor()
     padded = padder.update(data) + padder.finalize()
-    body = b"\x80" + stamp + iv + encryptor.update(padded) + encryptor.finalize()
+    body = b"\x80" + issued_at + iv + encryptor.update(padded) + encryptor.finalize()
     return base64.urlsafe_b64encode(body + hmac.digest(key[:16], body, "sha256")).decode()
 
 
-def _statement(data: bytes, deflated: bool, expires: int) -> Statement | None:
+def _claims(data: bytes, deflated: bool, expires: int) -> Statement | None:
     if deflated:
         inflater = zlib.decompressobj()
         try:
@@ -118,7 +129,7 @@ def _statement(data: bytes, deflated: bool, expires: int) -> Statement | None:
 
 
 def statement_of(groups: str, expires: int) -> Statement | None:
-    """Of a list of groups; the second is the user. None when there is no user in it."""
+    """Returns the claims for a comma-separated group list, whose second item is the user, or None if it has no user."""
     names = groups.split(",")
     if len(names) < 2:
         return None

@@ -1,9 +1,9 @@
-"""The users of tempauth, as the ini file declares them, and their table kept up to date while the server runs.
+"""The users of tempauth as the ini file declares them, and their reloading while the server runs.
 
     user_<account>_<user> = <key> [group ...] [storage_url]
-    user64_<account in base64>_<user in base64> = ...       padding dropped; for names with blanks or underscores
+    user64_<account in base64>_<user in base64> = ...       without padding; for names with spaces or underscores
 
-A word with :// is the storage URL. Groups .admin, .reseller_admin and .reseller_reader carry rights. Source: A5.20.
+A word that contains :// is the storage URL. The groups .admin, .reseller_admin and .reseller_reader grant permissions.
 """
 
 from __future__ import annotations
@@ -31,7 +31,10 @@ CHECK_INTERVAL_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class User:
-    """binding: what a token must carry to be this user's; it changes with the key and does not tell it."""
+    """A user of an account.
+
+    binding: The value that the user's tokens must carry. It changes with the key but does not reveal it.
+    """
 
     account: str
     name: str
@@ -49,10 +52,11 @@ class User:
         return ADMIN in self.groups
 
     def granted(self, prefixes: Collection[str]) -> str:
-        """Every group the user is in, comma separated: account, account:user, its own, and for an admin the storage
-        accounts it owns under each reseller prefix.
+        """Returns all of the user's groups, separated by commas.
 
-        Under an empty prefix the account's name is a storage account too: only admins are then in that group.
+        These are the account, account:user, the configured groups and, for an admin, the storage account that it owns
+        under each reseller prefix. With an empty prefix the account name is also a storage account, so only admins are
+        in that group.
         """
         groups = [self.account, self.identity, *(group for group in self.groups if group != ADMIN)]
         if not self.is_admin and "" in prefixes:
@@ -66,17 +70,18 @@ class User:
 
 
 class Users(Protocol):
-    """A store of users other than the ini file (middleware/ldap)."""
+    """A source of users other than the ini file, such as an LDAP directory."""
 
     def find(self, identity: str, *, fresh: bool = False) -> User | None:
-        """A user by account:user, as it is now (fresh) or was a moment ago; its key is not told. Raises UsersAway."""
+        """Returns a user by account:user, without its key. The result may be cached unless `fresh`. Raises
+        UsersAway."""
 
     def is_right(self, user: User, key: str) -> bool:
-        """Whether a key is the user's. Raises UsersAway."""
+        """Returns whether a key is the user's. Raises UsersAway."""
 
 
 def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[Problem]]:
-    """Users by identity, and what is wrong with the user lines that cannot be read. Other keys are skipped."""
+    """Returns the users by identity, and the problems of invalid user lines. Other options are skipped."""
     users: dict[str, User] = {}
     problems: list[Problem] = []
     for option, value in pairs.items():
@@ -85,7 +90,7 @@ def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[Problem
         try:
             user = _user(option, value)
         except ValueError as error:
-            # The value holds a key: it is never repeated.
+            # The value contains a key, so it is never shown.
             problems.append(Problem(option, "***", _EXPECTED, str(error)))
         else:
             users[user.identity] = user
@@ -124,7 +129,7 @@ def _unbase64(text: str) -> str:
 
 
 def option_for(account: str, name: str) -> str:
-    """The option that declares a user: plain where the names allow it, user64_ elsewhere."""
+    """Returns the option name that declares a user: user_ if the names allow it, and otherwise user64_."""
     if account.isalnum() and account.isascii() and name.replace("_", "").isalnum() and name.isascii():
         return f"user_{account}_{name}"
     encoded = (base64.b64encode(part.encode()).decode().rstrip("=") for part in (account, name))
@@ -135,10 +140,10 @@ Signature = tuple[tuple[int, int, int], ...]
 
 
 class Source:
-    """Where a section of an ini file (or of a conf.d directory) stands, to be read again when it changes.
+    """The location of a section in an ini file or a conf.d directory, from which it is reloaded after a change.
 
-    section: found by its content, for PasteDeploy does not tell a factory its name. seen: signature() of the file that
-    the filter's options are from; None when the file says something else by now.
+    section: The section's name. It is found by its content, because PasteDeploy does not pass it to a factory.
+    seen: The signature() of the file from which the filter's options came, or None if the file has changed since.
     """
 
     def __init__(self, path: Path, section: str, seen: Signature | None) -> None:
@@ -148,10 +153,11 @@ class Source:
 
     @classmethod
     def find(cls, file: str, local_conf: Mapping[str, str], filter_name: str = "tempauth") -> Source | None:
-        """The section that uses the filter: the one with these options, else the only one. None when there is no such
-        file or section.
+        """Finds the section that uses the filter: the one with these options, or else the only one.
 
-        A worker that is started again gets the options that its supervisor has read, maybe long ago."""
+        Returns None if there is no such file or section. The options can differ from the file, because a restarted
+        worker gets the options that its supervisor read, possibly long ago.
+        """
         if not file:
             return None
         try:
@@ -168,11 +174,11 @@ class Source:
         return cls(Path(file), next(iter(using)), None) if len(using) == 1 else None
 
     def signature(self) -> Signature:
-        """Changes when a file does. Raises OSError."""
+        """Returns a value that changes whenever one of the files changes. Raises OSError."""
         return _signature(self.path)
 
     def pairs(self) -> dict[str, str]:
-        """Raises ConfigError, and LookupError when the section is gone."""
+        """Reads the section's options. Raises ConfigError, or LookupError if the section no longer exists."""
         ini: IniFile = read_ini(self.path)
         if self.section not in ini.sections:
             raise LookupError(f"no section [{self.section}]")
@@ -185,9 +191,9 @@ def _signature(path: Path) -> Signature:
 
 
 class LiveSection:
-    """A section whose options follow the file: looked at once a second at most, and only while somebody asks.
+    """A section that is reloaded when its file changes. The file is checked on demand, at most once per second.
 
-    When the file cannot be read or used, the last good value stays and the reason is logged once.
+    If the file is unreadable or invalid, the last valid options stay in effect and the reason is logged once.
     """
 
     def __init__(
@@ -198,7 +204,7 @@ class LiveSection:
         now: Callable[[], float],
         logger: logging.Logger,
     ) -> None:
-        """apply: takes the new options; raises ConfigError when they cannot be used."""
+        """apply: Called with the new options. It raises ConfigError if they are invalid."""
         self._source = source
         self._apply = apply
         self._now = now

@@ -1,12 +1,16 @@
-"""tempurl: a link that lets whoever has it do one thing to one object (or to a prefix of names) until it expires.
+"""The tempurl filter. A temporary URL lets its holder use one method on one object, or on a prefix, until it expires.
 
     /v1/account/container/object?temp_url_sig=…&temp_url_expires=…
         [&temp_url_prefix=…] [&temp_url_ip_range=…] [&filename=…] [&inline]
 
-signs METHOD, expiry and path with a key of the account or of the container. What the link lets through is authorized
-here; what other filters ask on its behalf may not leave the account, or the container, whose key it was. Parameters
-that the signature does not cover are ignored (tempurl_link.NOT_SIGNED). Nothing can be stored by a link that would
-later read other objects in the reader's name: manifests, links and copies are refused (CVE-2015-5223, CVE-2026-71191).
+The signature covers the method, the expiry and the path, and is made with a key of the account or of the container.
+This filter authorizes the signed request. Subrequests that other filters send for it are confined to the account or
+container that owns the key. Parameters that the signature does not cover are ignored (NOT_SIGNED in
+tempurl_signature.py).
+
+A temporary URL cannot store anything that would later read other objects with the reader's permissions, so manifests,
+symlinks and copies are refused (CVE-2015-5223, CVE-2026-71191).
+
 Source: Swift API guide, "Temporary URL middleware".
 """
 
@@ -40,19 +44,20 @@ _NEVER_STORED = {
     "HTTP_X_COPY_FROM": "X-Copy-From",
     "HTTP_X_VERSIONS_LOCATION": "X-Versions-Location",
 }
-_ANOTHER_CHANGE = {
+_OTHER_OPERATIONS = {
     "PUT": ("multipart-manifest", "extract-archive", "version-id"),
     "POST": ("bulk-delete", "version-id"),
     "DELETE": ("bulk-delete", "version-id"),
 }
-"""Parameters that make another change of a request. It is refused: without them it would do what nobody asked for."""
+"""Parameters that turn a write into a different operation. Such a request is refused, because dropping the parameter
+would perform a write that the client did not intend."""
 _TARGET = "content-location"
-"""The header of an answer that names what a symbolic link leads to. Shown only if outgoing_allow_headers has it."""
+"""The response header that names the target of a symlink. It is shown only if outgoing_allow_headers lists it."""
 _VERSIONS = frozenset({"v1", "v1.0"})
 
 
 def words(known: Iterable[str]) -> Kind:
-    """Some of `known`, separated by spaces."""
+    """Returns the Kind of a non-empty, space-separated subset of `known`."""
     order = tuple(known)
     by_lower = {item.lower(): item for item in order}
 
@@ -100,20 +105,20 @@ class TempurlSettings(Settings):
 
 
 class HeaderFilter:
-    """Which headers are taken away: those that match `removed` and not `allowed`."""
+    """A rule that removes the headers that match `removed` and do not match `allowed`."""
 
     def __init__(self, removed: tuple[str, ...], allowed: tuple[str, ...]) -> None:
         self._removed = _matcher(removed)
         self._allowed = _matcher(allowed)
 
     def removes(self, name: str) -> bool:
-        """name: lower case."""
+        """Returns whether a header is removed. `name` must be in lower case."""
         return self._removed(name) and not self._allowed(name)
 
 
 class Tempurl:
     def __init__(self, app: WSGIApp, settings: TempurlSettings, now: Callable[[], float] = time.time) -> None:
-        """now: wall seconds."""
+        """now: Returns the wall-clock time in seconds."""
         self._app = app
         self._methods = frozenset(settings.methods)
         self._digests = frozenset(settings.allowed_digests)
@@ -141,10 +146,10 @@ class Tempurl:
         self._admit(environ, scope, path)
         if link.prefix is not None:
             environ[keys.TEMP_URL_PREFIX] = link.prefix
-        return self._app(environ, self._answering(environ, start_response, link, path))
+        return self._app(environ, self._with_filtered_headers(environ, start_response, link, path))
 
     def _scope(self, environ: Environ, link: Link, path: ClientPath) -> Scope | None:
-        """None when the link is no good."""
+        """Returns the scope of the signing key, or None if the temporary URL is not valid for this request."""
         method = environ["REQUEST_METHOD"]
         if method not in self._methods or not _is_object_or_site(path, link, method):
             return None
@@ -162,7 +167,7 @@ class Tempurl:
             environ[keys.AUTHORIZE_OVERRIDE] = True
         scope.govern(environ, ".wsgi.tempurl")
 
-    def _answering(
+    def _with_filtered_headers(
         self, environ: Environ, start_response: StartResponse, link: Link, path: ClientPath
     ) -> StartResponse:
         is_read = environ["REQUEST_METHOD"] in _READS
@@ -177,21 +182,21 @@ class Tempurl:
 
 
 def _is_object_or_site(path: ClientPath, link: Link, method: str) -> bool:
-    """A link is for an object; one for a prefix also for the page that static web makes of a container."""
+    """Returns whether the path names an object or, for a read with a prefix, a container that staticweb may render."""
     if path.version not in _VERSIONS or path.container is None:
         return False
     return path.obj is not None or (link.prefix is not None and method in _READS)
 
 
 def _forbidden(request: Request) -> str:
-    """The name of a header or parameter that a request by link must not carry, '' when there is none."""
+    """Returns the name of a header or parameter that is not allowed with a temporary URL, or '' if there is none."""
     found = [name for key, name in _NEVER_STORED.items() if key in request.environ]
-    found += [name for name in _ANOTHER_CHANGE.get(request.method, ()) if name in request.query]
+    found += [name for name in _OTHER_OPERATIONS.get(request.method, ()) if name in request.query]
     return found[0] if found else ""
 
 
 def _invalid(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-    """One answer for every reason: which of them it was is nobody's business."""
+    """Responds with the same 401 for every cause, so that the client cannot learn which check failed."""
     response = unsigned("Temp URL invalid")
     if environ["REQUEST_METHOD"] == "HEAD":
         response.body = b""

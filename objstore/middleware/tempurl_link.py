@@ -1,10 +1,10 @@
-"""The link of a temporary URL: its parameters, what was signed, and what its answer is called. Pure.
+r"""Pure functions for the parameters, the signed message and the download file name of a temporary URL.
 
-    METHOD\\nexpires\\npath                    the path percent-decoded, as /v1/account/container/object
-    METHOD\\nexpires\\nprefix:path             with temp_url_prefix: the path ends with the prefix
-    ip=range\\n…                              in front of either, with temp_url_ip_range
+    METHOD\nexpires\npath                    the percent-decoded path, /v1/account/container/object
+    METHOD\nexpires\nprefix:path             with temp_url_prefix; the path ends with the prefix
+    ip=range\n…                              precedes either form, with temp_url_ip_range
 
-HEAD may show a link that was signed for GET, PUT or POST.
+A HEAD request may also use a URL that was signed for GET, PUT or POST.
 """
 
 from __future__ import annotations
@@ -26,21 +26,25 @@ _ALSO_FOR_HEAD = ("HEAD", "GET", "PUT", "POST")
 _SECONDS_AT_MOST = 1 << 40
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 NOT_SIGNED = frozenset({
-    "multipart-manifest", "part-number", "heartbeat", "async",  # how a large object is made up, stored and deleted
-    "symlink",  # where a link leads
-    "version-id",  # other data than the name has
+    "multipart-manifest", "part-number", "heartbeat", "async",  # the structure, upload and deletion of large objects
+    "symlink",  # the target of a symlink
+    "version-id",  # data other than the current version
     "extract-archive", "bulk-delete",  # many objects instead of one
     "versions", "version_marker", "format", "limit", "prefix", "delimiter", "end_marker", "path", "reverse",  # listings
 })  # fmt: skip
-"""Parameters of the API that a signature does not cover: whoever holds a link could append them, and be shown or change
-something else than was signed. `marker` stays, for the next page of a site's listing."""
+"""The API parameters that a signature does not cover. The holder of a URL could append them to read or change something
+other than what was signed. `marker` is allowed, because staticweb listings need it for paging."""
 
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """expires: Unix seconds. prefix: of names in the container, '' for all of them; None for a link to one object.
+    """The parameters of a temporary URL.
 
-    ip_range: as it was signed; network: what it means."""
+    expires: The expiry in Unix seconds.
+    prefix: The prefix of the object names that are covered ('' for all), or None if the URL is for one object.
+    ip_range: The address range as it was signed.
+    network: The parsed form of ip_range.
+    """
 
     signature: Signature
     expires: int
@@ -52,7 +56,7 @@ class Link:
 
     @classmethod
     def parse(cls, query: Mapping[str, str]) -> Link | None:
-        """The link in a request's parameters; None where they are not those of a link."""
+        """Parses a request's query parameters. Returns None if they do not form a valid temporary URL."""
         signature = Signature.parse(query.get(_SIGNATURE, ""))
         expires = parse_expiry(query.get(_EXPIRES, ""))
         if signature is None or expires is None:
@@ -74,7 +78,7 @@ class Link:
         )
 
     def admits(self, address: str) -> bool:
-        """Whether a client of this address may use the link."""
+        """Returns whether a client at this address may use the URL."""
         if self.network is None:
             return True
         try:
@@ -85,11 +89,11 @@ class Link:
         return (mapped or found) in self.network
 
     def covers(self, path: ClientPath) -> bool:
-        """Whether the name is one that a link to a prefix is for."""
+        """Returns whether the object name starts with the URL's prefix, if it has one."""
         return self.prefix is None or (path.obj or "").startswith(self.prefix)
 
     def messages(self, method: str, wsgi_path: str, path: ClientPath) -> list[bytes]:
-        """Every message whose signature authorizes this request."""
+        """Returns every message whose signature would authorize this request."""
         signed = wsgi_path
         if self.prefix is not None:
             signed = "prefix:" + wsgi_of(f"/{path.version}/{path.account}/{path.container}/{self.prefix}")
@@ -98,7 +102,7 @@ class Link:
 
 
 def _message(method: str, expires: int, signed: str, ip_range: str | None) -> bytes:
-    """signed: a WSGI string."""
+    """Returns the message to sign. `signed` is a WSGI string."""
     ip = f"ip={ip_range}\n" if ip_range is not None else ""
     return f"{ip}{method}\n{expires}\n{signed}".encode("latin-1", "replace")
 
@@ -113,7 +117,10 @@ def signed_query(
     prefix: str | None = None,
     ip_range: str | None = None,
 ) -> str:
-    """What makes a URL a link. path: /v1/account/container/object, text, or the one that ends with the prefix."""
+    """Returns the query string of a temporary URL.
+
+    path: /v1/account/container/object as text or, with `prefix`, the path that ends with the prefix.
+    """
     signed = wsgi_of(path if prefix is None else f"prefix:{path}")
     signature = Signature.of(_message(method, expires, signed, ip_range), key.encode(), algorithm)
     pairs = {_SIGNATURE: signature.text, _EXPIRES: str(expires)}
@@ -125,17 +132,17 @@ def signed_query(
 
 
 def signed_part(query: str) -> str:
-    """A query string without the parameters that a signature does not cover."""
+    """Returns a query string without the parameters that a signature does not cover."""
     return "&".join(part for part in query.split("&") if unquote_plus(part.partition("=")[0]) not in NOT_SIGNED)
 
 
 def holds_link(query: Mapping[str, str]) -> bool:
-    """Whether somebody meant a temporary URL: then it counts, or the request is refused."""
+    """Returns whether the request presents a temporary URL. Such a request is refused if the URL is not valid."""
     return _SIGNATURE in query or _EXPIRES in query
 
 
 def parse_expiry(text: str) -> int | None:
-    """Unix seconds of a number or of a date in UTC; None for anything else, and for 0."""
+    """Parses a number or a UTC date as Unix seconds. Returns None for 0 and for anything else."""
     if text.isascii() and text.isdigit() and len(text) <= 13:
         return int(text) if 0 < int(text) < _SECONDS_AT_MOST else None
     for form in _DATES:
@@ -147,9 +154,11 @@ def parse_expiry(text: str) -> int | None:
 
 
 def disposition(link: Link, name: str, headers: list[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Headers of a read by link: how a browser shows or saves it, and until when.
+    """Returns the response headers of a read with Content-Disposition and Expires set for the temporary URL.
 
-    What the link says wins, then what the object says; else it is saved under the last part of its name."""
+    The URL's parameters take precedence over the object's own Content-Disposition. Without either, the object is
+    downloaded under the last component of its name.
+    """
     stored = next((value for key, value in headers if key.lower() == "content-disposition"), None)
     if link.is_inline:
         value = "inline" + (f"; {_file_name(link.filename)}" if link.filename else "")
@@ -164,6 +173,6 @@ def disposition(link: Link, name: str, headers: list[tuple[str, str]]) -> list[t
 
 
 def _file_name(name: str) -> str:
-    """filename for old browsers and filename* for the others (RFC 6266): quoted, so that no name ends the header."""
+    """Returns `filename` for old browsers and `filename*` (RFC 6266), quoted so that no name can end the header."""
     encoded = name.encode("utf-8", "surrogateescape")
     return f"filename=\"{quote(encoded, safe=' /')}\"; filename*=UTF-8''{quote(encoded)}"

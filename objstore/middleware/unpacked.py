@@ -1,8 +1,8 @@
-"""What a gzip or bzip2 file holds, as it arrives.
+"""Streaming decompression of gzip and bzip2 files.
 
-Such a file may have several parts, each complete in itself: bgzip and pbzip2 write one per block, `cat a.gz b.gz` one
-per file. They read as one, with zeros between them and behind them, as tapes have. However much a byte expands to, no
-more is held than was asked for.
+A file may consist of several complete streams: bgzip and pbzip2 write one per block, and `cat a.gz b.gz` one per file.
+The streams are read as one, and zero padding between and after them, as on tapes, is skipped. Whatever the compression
+ratio, no more data is held in memory than the caller requested.
 """
 
 from __future__ import annotations
@@ -14,8 +14,9 @@ from typing import Protocol
 from objstore.runtime import green
 
 _PACKED_BYTES = 16 << 10
-_IN_A_ROW_BYTES = 1 << 20
-"""Then other requests have their turn: a kilobyte may hold gigabytes, and nobody waits for the network meanwhile."""
+_YIELD_BYTES = 1 << 20
+"""The reader yields to other requests after this much output. A kilobyte can expand to gigabytes without any wait for
+the network."""
 
 
 class Readable(Protocol):
@@ -23,7 +24,7 @@ class Readable(Protocol):
 
 
 class Part(Protocol):
-    """A decompressor, of one part. needs_input: nothing comes before it is given more."""
+    """A decompressor for one stream. `needs_input` is true if it can produce no output without more input."""
 
     @property
     def eof(self) -> bool: ...
@@ -38,30 +39,33 @@ class Part(Protocol):
 
 
 class Unpacked:
-    """begin: makes the decompressor of the next part."""
+    """A reader of decompressed data. `begin` creates the decompressor for each stream."""
 
     def __init__(self, packed: Readable, begin: Callable[[], Part]) -> None:
         self._packed = packed
         self._begin = begin
         self._part: Part | None = None
         self._input = b""
-        self._in_a_row = 0
+        self._since_yield = 0
 
     def read(self, size: int) -> bytes:
-        """Exactly size bytes but at the end. Raises EOFError where a part is cut off, zlib.error or OSError for what is
-        none, and whatever the packed file raises."""
+        """Returns exactly `size` bytes, or fewer at the end of the file.
+
+        Raises EOFError if a stream is truncated, and zlib.error or OSError for invalid data. Exceptions from the
+        compressed file propagate.
+        """
         found: list[bytes] = []
         while size and (piece := self._piece(size)):
             found.append(piece)
             size -= len(piece)
-            self._in_a_row += len(piece)
-        if self._in_a_row >= _IN_A_ROW_BYTES:
-            self._in_a_row = 0
+            self._since_yield += len(piece)
+        if self._since_yield >= _YIELD_BYTES:
+            self._since_yield = 0
             green.sleep(0)
         return b"".join(found)
 
     def _piece(self, most: int) -> bytes:
-        """At most so many bytes; none at the end."""
+        """Returns at most `most` bytes, or b"" at the end of the file."""
         while (part := self._part or self._next()) is not None:
             if part.needs_input and not self._input and not self._fill():
                 raise EOFError("the compressed data ends early")
@@ -75,7 +79,7 @@ class Unpacked:
         return b""
 
     def _next(self) -> Part | None:
-        """The part that follows, if any does."""
+        """Returns the decompressor for the next stream, or None at the end of the file."""
         while not (rest := self._input.lstrip(b"\0")):
             if not self._fill():
                 return None
@@ -89,7 +93,7 @@ class Unpacked:
 
 
 class Gunzip:
-    """A Part of a gzip file: zlib gives back the input that it did not get to."""
+    """A Decompressor for gzip. It retains the input that zlib returns as unconsumed."""
 
     def __init__(self) -> None:
         self._zlib = zlib.decompressobj(16 + zlib.MAX_WBITS)
@@ -111,7 +115,7 @@ class Gunzip:
 
 
 def bunzip() -> Part:
-    """A Part of a bzip2 file. Raises ImportError: some builds of Python have no bz2."""
+    """Returns a Decompressor for bzip2. Raises ImportError on builds of Python without bz2."""
     import bz2
 
     return bz2.BZ2Decompressor()

@@ -1,11 +1,12 @@
-"""xprofile: what a running worker spends its processor time on, measured for a few seconds while it serves.
+"""The xprofile filter, which samples the CPU use of a running worker for a few seconds while it serves requests.
 
     GET /__profile__                                  a page with a form
     GET /__profile__?seconds=10[&sort=tottime][&limit=50][&format=html|text|json|pstats]
 
-The answer comes after those seconds, from the worker that took the request; others go on unmeasured, and nothing is
-left switched on. `pstats` is a file for Python's pstats and for viewers that read it. Only this machine and reseller
-administrators are answered. How it measures: runtime/sampling.py.
+The response is sent when the measurement ends. Only the worker that received the request is measured, and no profiling
+stays enabled afterwards. The `pstats` format is a file for Python's pstats module and compatible viewers.
+
+Only local clients and reseller administrators are served. runtime/sampling.py describes the sampling.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ _LIMIT_MAX = 10_000
 
 @dataclass(frozen=True)
 class XprofileSettings(Settings):
-    """Measures a running worker; answers this machine and reseller administrators only."""
+    """Profiles a running worker. Only local clients and reseller administrators are served."""
 
     path: str = setting("/__profile__", text, "The path at which it answers.")
     seconds_max: float = setting("60", decimal(0.1, 3600), "The longest measurement that may be asked for.")
@@ -47,7 +48,7 @@ class XprofileSettings(Settings):
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
+class _Options:
     seconds: float
     sort: str
     limit: int
@@ -65,27 +66,27 @@ class Xprofile:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if environ["PATH_INFO"].rstrip("/") != self._path:
             return self._app(environ, start_response)
-        answer = refusal(environ) or self._answer(Request(environ))
-        return answer(environ, start_response)
+        response = refusal(environ) or self._respond(Request(environ))
+        return response(environ, start_response)
 
-    def _answer(self, request: Request) -> Response:
+    def _respond(self, request: Request) -> Response:
         if request.method != "GET":
             return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is answered here.", {"allow": "GET"})
         if "seconds" not in request.query:
             return _html("")
         try:
-            asked = self._asked(request)
+            options = self._parse_options(request)
         except ValueError as error:
             return page(HTTPStatus.BAD_REQUEST, str(error))
         try:
             with Sampling(self._interval_s) as sampling:
-                self._wait(asked.seconds)
+                self._wait(options.seconds)
         except AlreadySampling:
             return page(HTTPStatus.CONFLICT, "This worker is being measured already; ask again in a moment.")
-        return _shown(sampling, asked)
+        return _render(sampling, options)
 
-    def _asked(self, request: Request) -> _Asked:
-        """Raises ValueError that says what was expected."""
+    def _parse_options(self, request: Request) -> _Options:
+        """Parses the query. Raises ValueError with a message that states what was expected."""
         query = request.query
         seconds = _number(query.get("seconds", ""), "seconds", self._seconds_max)
         limit = int(_number(query.get("limit", str(_LIMIT)), "limit", _LIMIT_MAX))
@@ -93,7 +94,7 @@ class Xprofile:
         for name, value, known in (("sort", sort, _SORTS), ("format", format_, _FORMATS)):
             if value not in known:
                 raise ValueError(f"{name}={value}: expected one of {', '.join(known)}")
-        return _Asked(seconds, sort, limit, format_)
+        return _Options(seconds, sort, limit, format_)
 
 
 def _number(value: str, name: str, most: float) -> float:
@@ -106,40 +107,42 @@ def _number(value: str, name: str, most: float) -> float:
     return found
 
 
-def _shown(sampling: Sampling, asked: _Asked) -> Response:
-    if asked.format == "pstats":
+def _render(sampling: Sampling, options: _Options) -> Response:
+    if options.format == "pstats":
         name = {"content-disposition": 'attachment; filename="objstore.pstats"'}
         return Response(HTTPStatus.OK, {"content-type": "application/octet-stream", **name}, _dumped(sampling))
-    if asked.format == "json":
-        return Response(HTTPStatus.OK, {"content-type": JSON}, json.dumps(_facts(sampling, asked)).encode())
-    table = _table(sampling, asked)
-    if asked.format == "text":
+    if options.format == "json":
+        return Response(HTTPStatus.OK, {"content-type": JSON}, json.dumps(_as_json(sampling, options)).encode())
+    table = _table(sampling, options)
+    if options.format == "text":
         return Response(HTTPStatus.OK, {"content-type": TEXT}, table.encode("utf-8", "replace"))
     return _html(table)
 
 
-def _table(sampling: Sampling, asked: _Asked) -> str:
+def _table(sampling: Sampling, options: _Options) -> str:
     out = io.StringIO()
-    print(f"worker {os.getpid()}: {sampling.sample_count} samples in {asked.seconds:g} s; calls are samples", file=out)
+    print(
+        f"worker {os.getpid()}: {sampling.sample_count} samples in {options.seconds:g} s; calls are samples", file=out
+    )
     stats: Any = sampling.stats()
     stats.stream = out
     if sampling.sample_count:
-        stats.sort_stats(asked.sort).print_stats(asked.limit)
+        stats.sort_stats(options.sort).print_stats(options.limit)
     return out.getvalue()
 
 
-def _facts(sampling: Sampling, asked: _Asked) -> dict[str, object]:
+def _as_json(sampling: Sampling, options: _Options) -> dict[str, object]:
     rows: list[dict[str, Any]] = [
         {"file": file, "line": line, "function": name, "ncalls": row[1], "tottime": row[2], "cumtime": row[3]}
         for (file, line, name), row in sampling.rows.items()
     ]
-    key = "function" if asked.sort == "name" else asked.sort
+    key = "function" if options.sort == "name" else options.sort
     rows.sort(key=lambda row: row[key], reverse=key != "function")
-    return {"pid": os.getpid(), "samples": sampling.sample_count, "functions": rows[: asked.limit]}
+    return {"pid": os.getpid(), "samples": sampling.sample_count, "functions": rows[: options.limit]}
 
 
 def _dumped(sampling: Sampling) -> bytes:
-    """pstats writes to paths alone."""
+    """Returns the profile as a pstats file. A temporary file is needed, because pstats only writes to paths."""
     with tempfile.TemporaryDirectory(prefix="objstore-profile-") as directory:
         path = os.path.join(directory, "pstats")
         sampling.stats().dump_stats(path)

@@ -1,1 +1,1 @@
-"""Keystone: tokens are asked about at an identity service (authtoken), and judged by their roles (keystoneauth)."""
+"""The Keystone filters: authtoken validates tokens with the identity service, and keystoneauth authorizes by role."""

@@ -1,8 +1,11 @@
-"""Who may do what under keystoneauth: the roles of a token on its project, and the container's ACL.
+"""The authorization rules of keystoneauth, based on a token's roles on its project and on the container ACL.
 
-The proxy calls authorize() once it knows the ACL; who asks stands in the environ by then (http/identity.py). ACLs name
-ids: `project:user`, `project:*`, `*:user`, `*:*`, and roles on the account's own project. Names count for ids only
-among those who are all in the default domain, where they mean what they meant before there were domains.
+The proxy calls authorize() once it knows the ACL. By then the client's identity is in the environ (http/identity.py).
+
+ACL entries use ids: `project:user`, `project:*`, `*:user` or `*:*`. An entry may also be a role on the account's own
+project. Names are accepted in place of ids only if the user, the project and the account are all in the default domain,
+where a name means what it meant before Keystone had domains.
+
 Source: docs.openstack.org/swift/latest/overview_acl.html and overview_auth.html.
 """
 
@@ -29,11 +32,11 @@ from objstore.middleware.keystone.keystoneauth_settings import KeystoneauthSetti
 from objstore.middleware.reseller import ResellerPrefixes
 
 PROJECT_DOMAIN = "project-domain-id"
-"""The system metadata of an account that holds the domain of its project."""
+"""The key of the account system metadata that stores the domain of the account's project."""
 UNKNOWN_DOMAIN = "_unknown"
-"""Its value for an account that somebody of another project has made: no domain has this id."""
+"""The value stored for an account that a user of another project created. No domain has this id."""
 _READS = ("GET", "HEAD")
-_ANYBODY = "*"
+_WILDCARD = "*"
 _NONE: frozenset[str] = frozenset()
 
 
@@ -48,56 +51,56 @@ class Access:
         self._same_name_is_operator = settings.is_admin
 
     def prefix_of(self, account: str) -> str | None:
-        """The reseller prefix of an account; None when the account is another filter's."""
+        """Returns the reseller prefix of an account, or None if the account belongs to another auth filter."""
         return self._prefixes.prefix_of(account)
 
     def is_reseller(self, identity: Identity) -> bool:
-        """Whether a user administers every account."""
+        """Returns whether a user administers every account."""
         return identity.has_role(self._reseller_admin)
 
     def is_own(self, identity: Identity, account: str) -> bool:
-        """Whether an account is that of the token's project."""
+        """Returns whether an account belongs to the token's project."""
         prefix = self.prefix_of(account)
         return prefix is not None and bool(identity.project_id) and account == prefix + identity.project_id
 
     def authorize(self, request: Request) -> Response | None:
-        """None lets the request through; a response refuses it. Sets OWNER."""
-        return self._prefixes.authorize(request, self._ground)
+        """Returns None to allow the request, or a response that denies it. Sets OWNER."""
+        return self._prefixes.authorize(request, self._grant_reason)
 
-    def _ground(self, request: Request, path: ClientPath, prefix: str) -> Ground | None:
+    def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> Ground | None:
         assert path.account is not None
         environ, method = request.environ, request.method
         identity: Identity | None = environ.get(IDENTITY)
         if identity is None:
             return None
         if not path.account[len(prefix) :].startswith("."):
-            # Under an empty prefix the system's own accounts, which begin with a dot, are nobody's.
+            # With an empty prefix, internal accounts (which start with a dot) match too. These roles do not cover them.
             if self.is_reseller(identity):
                 environ[OWNER] = True
                 return ALL_ACCOUNTS
             if method in _READS and identity.has_role(self._system_readers):
                 return READS_ALL_ACCOUNTS
         if path.container is None and method in ("PUT", "DELETE"):
-            return None  # Making and deleting accounts is for reseller admins.
+            return None  # Only reseller administrators may create and delete accounts.
         if self.is_own(identity, path.account):
-            ground = self._ground_of_roles(environ, method, prefix, identity)
-            if ground is not None:
-                return ground
+            reason = self._reason_from_roles(environ, method, prefix, identity)
+            if reason is not None:
+                return reason
         entries = self._entries(environ, path.account, identity, container_acl(environ))
         return (CONTAINER_LIST, entries) if entries else None
 
-    def _ground_of_roles(self, environ: Environ, method: str, prefix: str, identity: Identity) -> Ground | None:
-        """Rights in the account of one's own project."""
+    def _reason_from_roles(self, environ: Environ, method: str, prefix: str, identity: Identity) -> Ground | None:
+        """Returns the reason for which a user's roles allow a request in their own project's account, if any."""
         roles = self._roles[prefix]
         if not _has_service(environ, roles):
             return None
-        if identity.has_role(roles.operator) or (self._same_name_is_operator and _is_called_as_project(identity)):
+        if identity.has_role(roles.operator) or (self._same_name_is_operator and _has_project_name(identity)):
             environ[OWNER] = True
             return ACCOUNT_OWNER
         return READS_PROJECT if method in _READS and identity.has_role(roles.reader) else None
 
     def _entries(self, environ: Environ, account: str, identity: Identity, rules: ContainerAcl) -> frozenset[str]:
-        """Those of a container's list that let somebody in."""
+        """Returns the entries of a container ACL that grant access to this identity."""
         if not rules.groups:
             return _NONE
         if entries := rules.groups & _pairs((identity.project_id,), (identity.user_id,)):
@@ -117,8 +120,8 @@ class Access:
         if self.is_own(identity, account):
             return True
         info = environ.get(INFO)
-        # Every account says from the beginning what its domain is, or that it is unknown. One that does not is as old
-        # as the ACLs that names are kept for: it was made before there were domains.
+        # From its creation, every account records its domain or that the domain is unknown. An account without this
+        # record predates domains, as do the ACLs for which names are still supported.
         return info is not None and info.account(environ, account).sysmeta.get(PROJECT_DOMAIN, default) == default
 
 
@@ -129,7 +132,7 @@ def _has_service(environ: Environ, roles: PrefixRoles) -> bool:
     return service is not None and service.has_role(roles.service)
 
 
-def _is_called_as_project(identity: Identity) -> bool:
+def _has_project_name(identity: Identity) -> bool:
     return bool(
         identity.roles
         and identity.user_name == identity.project_name
@@ -138,22 +141,26 @@ def _is_called_as_project(identity: Identity) -> bool:
 
 
 def _roles_in(rules: ContainerAcl) -> frozenset[str]:
-    """Entries that can only be roles."""
+    """Returns the ACL entries that can only be role names."""
     return frozenset(entry.lower() for entry in rules.groups if ":" not in entry and not entry.startswith("."))
 
 
 def _named(identity: Identity) -> frozenset[str]:
-    """The entries that mean a user by names, or by a name and an id."""
+    """Returns the ACL entries that match a user by names, or by one name and one id."""
     return _pairs((identity.project_id, identity.project_name), (identity.user_id, identity.user_name))
 
 
 def _pairs(projects: tuple[str, ...], users: tuple[str, ...]) -> frozenset[str]:
-    """Every `project:user` that means a user. A name with a colon or a comma, or `*` itself, could be read as something
-    else: it means nobody."""
+    """Returns every `project:user` entry that matches a user.
+
+    A name that is `*`, or that contains a colon or a comma, is ambiguous in an ACL and is left out.
+    """
     return frozenset(
-        f"{project}:{user}" for project in (_ANYBODY, *_plain(projects)) for user in (_ANYBODY, *_plain(users))
+        f"{project}:{user}"
+        for project in (_WILDCARD, *_unambiguous(projects))
+        for user in (_WILDCARD, *_unambiguous(users))
     )
 
 
-def _plain(names: tuple[str, ...]) -> Iterator[str]:
-    return (name for name in names if name and name != _ANYBODY and ":" not in name and "," not in name)
+def _unambiguous(names: tuple[str, ...]) -> Iterator[str]:
+    return (name for name in names if name and name != _WILDCARD and ":" not in name and "," not in name)

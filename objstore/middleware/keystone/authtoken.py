@@ -1,9 +1,11 @@
-"""authtoken: asks Keystone who a token's user is, and puts the answer into the environ.
+"""The authtoken filter, which validates tokens with Keystone and stores the client's identity in the environ.
 
-X-Auth-Token (or X-Storage-Token) and X-Service-Token are each looked up in the cache, else at Keystone. What a client
-says about who it is has been removed by then (http/identity.py). A bad token is 401 here, or goes on as nobody's where
-delay_auth_decision leaves the decision to keystoneauth. While Keystone is away a token that is not cached gets 503 and
-Retry-After: it is neither good nor bad.
+X-Auth-Token (or X-Storage-Token) and X-Service-Token are each looked up in the cache first, and then in Keystone.
+Identity headers that the client sent are removed beforehand (http/identity.py).
+
+An invalid token gets 401. With delay_auth_decision, the request continues anonymously instead, and keystoneauth
+decides. While Keystone is unavailable, a token that is not cached gets 503 with Retry-After, because its validity is
+unknown.
 """
 
 from __future__ import annotations
@@ -47,12 +49,12 @@ class Authtoken:
         self._keystone = keystone
         self._cache = TokenCache(settings.cache_secret.encode(), settings.token_cache_time, now, monotonic)
         self._now = now
-        self._asked: SingleFlight[Identity | None] = SingleFlight()
+        self._validations: SingleFlight[Identity | None] = SingleFlight()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         forget(environ)
         if environ.get(AUTHORIZE_OVERRIDE) or environ.get(REMOTE_USER):
-            # A filter before this one knows who asks: a token beside that is not Keystone's business.
+            # An earlier filter has already identified or authorized the client, so any token is ignored.
             return self._app(environ, start_response)
         try:
             refusal = self._identify(environ)
@@ -69,12 +71,15 @@ class Authtoken:
         return self._app(environ, self._with_challenge(start_response))
 
     def _identify(self, environ: Environ) -> Response | None:
-        """Put who asks into the environ. None lets the request go on; a response refuses it. Raises KeystoneAway."""
+        """Stores the client's identity in the environ.
+
+        Returns None to let the request continue, or a response that denies it. Raises KeystoneUnavailable.
+        """
         token = next((environ[key] for key in _TOKEN_KEYS if environ.get(key)), "")
         service_token = environ.get(_SERVICE_KEY, "")
         service = self._service(environ, service_token) if service_token else None
-        may_be_over = service is not None and service.has_role(self._service_roles)
-        user = self._whose(environ, token, allow_expired=may_be_over) if token else None
+        may_be_expired = service is not None and service.has_role(self._service_roles)
+        user = self._identity_of(environ, token, allow_expired=may_be_expired) if token else None
         if not self._delays and (user is None or (service_token and service is None)):
             return page(
                 HTTPStatus.UNAUTHORIZED,
@@ -87,23 +92,23 @@ class Authtoken:
         return None
 
     def _service(self, environ: Environ, token: str) -> Identity | None:
-        service = self._whose(environ, token)
+        service = self._identity_of(environ, token)
         if service is not None and self._requires_service_roles and not service.has_role(self._service_roles):
             return None
         return service
 
-    def _whose(self, environ: Environ, token: str, *, allow_expired: bool = False) -> Identity | None:
-        """None for a token that is worth nothing. Raises KeystoneAway, GivenUp."""
-        identity = self._known(environ, token, allow_expired=allow_expired)
+    def _identity_of(self, environ: Environ, token: str, *, allow_expired: bool = False) -> Identity | None:
+        """Returns the identity of a token, or None if it is invalid. Raises KeystoneUnavailable or GivenUp."""
+        identity = self._look_up(environ, token, allow_expired=allow_expired)
         if identity is None and BEGAN_S in environ:
-            # A part of a longer request: the token may have ended since that was let in.
-            identity = self._known(environ, token, allow_expired=True)
+            # This is a subrequest of a longer request, and the token may have expired since that was accepted.
+            identity = self._look_up(environ, token, allow_expired=True)
             if identity is not None and identity.expires <= environ[BEGAN_S]:
                 return None
         return identity
 
-    def _known(self, environ: Environ, token: str, *, allow_expired: bool) -> Identity | None:
-        """What the cache or Keystone knows of a token now."""
+    def _look_up(self, environ: Environ, token: str, *, allow_expired: bool) -> Identity | None:
+        """Returns the identity that the cache or Keystone currently reports for a token."""
         if not (token.isascii() and token.isprintable() and " " not in token):
             return None
         name = self._cache.name(token, allow_expired=allow_expired)
@@ -112,14 +117,14 @@ class Authtoken:
         shared = environ.get(CACHE)
         identity = self._cache.find(name, shared)
         if identity is None:
-            identity = self._asked.run(name, lambda: self._keystone.validate(token, allow_expired=allow_expired))
+            identity = self._validations.run(name, lambda: self._keystone.validate(token, allow_expired=allow_expired))
             self._cache.keep(name, identity, shared, allow_expired=allow_expired)
         if identity is not None and not allow_expired and identity.expires <= self._now():
             return None
         return identity
 
     def _with_challenge(self, start_response: StartResponse) -> StartResponse:
-        """start_response that tells whoever is refused further in where tokens come from."""
+        """Wraps start_response so that a 401 from an inner filter tells the client where to obtain a token."""
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             if status.startswith("401"):

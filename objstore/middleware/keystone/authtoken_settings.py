@@ -1,4 +1,4 @@
-"""The options of [filter:authtoken], as far as they have a meaning here; names are those of Keystone's own filter.
+"""The options of [filter:authtoken] that have an effect here. They have the same names as in keystonemiddleware.
 
 Source: docs.openstack.org/keystonemiddleware/latest/middlewarearchitecture.html and its configuration reference.
 """
@@ -23,7 +23,7 @@ def _url(value: str) -> str:
 
 
 def _seconds(value: str) -> float:
-    """-1 is how Keystone's own filter is told to cache nothing."""
+    """Parses a cache time. As in keystonemiddleware, -1 disables the cache."""
     return 0.0 if value == "-1" else float(decimal(0).parse(value))
 
 
@@ -115,5 +115,5 @@ class AuthtokenSettings(UnusedAuthtokenSettings):
 
 
 def _hidden(problem: Problem) -> Problem:
-    """Without the value below a misspelt key: it may be a secret that nobody knows as one."""
+    """Masks the value of an unknown key, which may be a misspelt option that holds a secret."""
     return problem if problem.key in AuthtokenSettings.keys() else dataclasses.replace(problem, value="***")

@@ -1,8 +1,9 @@
-"""What Keystone said about tokens, kept for a while: in this process, and sealed in memcached where there is one.
+"""A cache of Keystone's validation results, held in this process and, encrypted, in memcached if that is configured.
 
-Nobody who reads memcached finds a token or a name there, and nobody who writes it makes himself somebody: keys are
-HMACs of tokens, values are Fernet under a key that only proxies know. Bad tokens are remembered apart from good ones,
-for a short time and in this process alone, so that no number of them pushes a good one out.
+Read access to memcached reveals no tokens or names, and write access cannot forge an identity: keys are HMACs of
+tokens, and values are encrypted with Fernet under a key that only the proxies know.
+
+Invalid tokens are cached separately, briefly and only in this process, so that they can never evict valid ones.
 """
 
 from __future__ import annotations
@@ -35,19 +36,24 @@ class TokenCache:
         now: Callable[[], float] = time.time,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """secret: what the sealing keys are made of, the same on all proxies. life_s: until Keystone is asked again,
-        which is how long a revoked token goes on; 0: nothing is kept. now: for what all proxies and Keystone say the
-        time of; monotonic: for what this process remembers, so that a clock set back prolongs nothing."""
+        """Creates an empty cache.
+
+        secret: The source of the encryption keys. It must be the same on all proxies.
+        life_s: Seconds until a token is validated again, and so the time for which a revoked token is still accepted. 0
+        disables the cache.
+        now: The wall clock, for times that are shared with Keystone and other proxies.
+        monotonic: The clock for entries in this process, so that setting the wall clock back does not prolong them.
+        """
         key = derived_key(b"keystone tokens\0" + secret)
         self._names = hmac.digest(key, b"names", "sha256")
-        self._seal = Fernet(base64.urlsafe_b64encode(hmac.digest(key, b"values", "sha256")))
+        self._fernet = Fernet(base64.urlsafe_b64encode(hmac.digest(key, b"values", "sha256")))
         self._life_s = life_s
         self._now = now
         self._good = MemoryCache(_TOKENS, monotonic)
         self._bad = MemoryCache(_BAD_TOKENS, monotonic)
 
     def name(self, token: str, *, allow_expired: bool) -> str:
-        """Where a token's identity is kept. Expired ones that are allowed to a service are kept apart."""
+        """Returns the cache key of a token. Lookups that allow an expired token, for a service, use a different key."""
         data = (b"e" if allow_expired else b"v") + token.encode("latin-1", "replace")
         return hmac.digest(self._names, data, "sha256").hex()
 
@@ -55,19 +61,19 @@ class TokenCache:
         return self._bad.get(name) is not None
 
     def find(self, name: str, shared: CacheService | None) -> Identity | None:
-        """shared: the cache of the request."""
+        """Returns a cached identity, or None. `shared` is the request's CACHE service."""
         found: Identity | None = self._good.get(name)
         if found is not None or shared is None or not shared.is_shared:
             return found
-        opened = self._opened(name, shared.get(_shared_name(name)))
-        if opened is None:
+        decrypted = self._decrypt(name, shared.get(_shared_name(name)))
+        if decrypted is None:
             return None
-        identity, until = opened
-        self._keep_here(name, identity, min(self._life_s, until - self._now()))
+        identity, until = decrypted
+        self._keep_locally(name, identity, min(self._life_s, until - self._now()))
         return identity
 
     def keep(self, name: str, identity: Identity | None, shared: CacheService | None, *, allow_expired: bool) -> None:
-        """identity: None for a bad token."""
+        """Caches a validation result. `identity` is None for an invalid token."""
         if not self._life_s:
             return
         if identity is None:
@@ -77,29 +83,29 @@ class TokenCache:
         seconds = self._life_s if allow_expired else min(self._life_s, identity.expires - now)
         if seconds <= 0:
             return
-        self._keep_here(name, identity, seconds)
+        self._keep_locally(name, identity, seconds)
         if shared is not None and shared.is_shared:
-            shared.set(_shared_name(name), self._sealed(name, identity, now + seconds), max(1.0, seconds))
+            shared.set(_shared_name(name), self._encrypt(name, identity, now + seconds), max(1.0, seconds))
 
-    def _keep_here(self, name: str, identity: Identity, seconds: float) -> None:
+    def _keep_locally(self, name: str, identity: Identity, seconds: float) -> None:
         if seconds > 0:
             self._good.set(name, identity, seconds)
 
-    def _sealed(self, name: str, identity: Identity, until: float) -> str:
-        facts = {"name": name, "until": until, "identity": dataclasses.asdict(identity)}
-        return self._seal.encrypt(json.dumps(facts).encode()).decode()
+    def _encrypt(self, name: str, identity: Identity, until: float) -> str:
+        record = {"name": name, "until": until, "identity": dataclasses.asdict(identity)}
+        return self._fernet.encrypt(json.dumps(record).encode()).decode()
 
-    def _opened(self, name: str, value: Any) -> tuple[Identity, float] | None:
-        """None for what is absent, over, another token's, or not of our making."""
+    def _decrypt(self, name: str, value: Any) -> tuple[Identity, float] | None:
+        """Decrypts a shared entry. Returns None if it is absent, expired, forged or belongs to another token."""
         if not isinstance(value, str):
             return None
         try:
-            facts = json.loads(self._seal.decrypt(value.encode("ascii", "replace")))
-            # A value that somebody has copied to another token's key is that other token's.
-            if facts["name"] != name or facts["until"] <= self._now():
+            record = json.loads(self._fernet.decrypt(value.encode("ascii", "replace")))
+            # Reject a value that was copied from another token's key.
+            if record["name"] != name or record["until"] <= self._now():
                 return None
-            fields = facts["identity"]
-            return Identity(**{**fields, "roles": tuple(fields["roles"])}), facts["until"]
+            fields = record["identity"]
+            return Identity(**{**fields, "roles": tuple(fields["roles"])}), record["until"]
         except (InvalidToken, ValueError, KeyError, TypeError):
             return None
 

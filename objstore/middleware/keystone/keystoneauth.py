@@ -1,9 +1,10 @@
-"""keystoneauth: what users of Keystone may do with accounts, which belong to its projects.
+"""The keystoneauth filter, which authorizes Keystone users for the accounts of Keystone projects.
 
-authtoken, before it, has found out who asks. This filter leaves Access.authorize as the AUTHORIZE service for accounts
-under its reseller prefixes, for the proxy to call; accounts of others it leaves to a filter behind it. The domain of a
-project is kept with its account (X-Account-Sysmeta-Project-Domain-Id), because ACLs ask for it when nobody of that
-project is there to say it.
+authtoken runs earlier and identifies the client. For accounts under its reseller prefixes, this filter installs
+KeystoneAccess.authorize as the AUTHORIZE service, which the proxy calls. It leaves other accounts to a later filter.
+
+The domain of a project is stored with its account (X-Account-Sysmeta-Project-Domain-Id), because ACL checks need the
+domain even when the request carries no token of that project.
 """
 
 from __future__ import annotations
@@ -44,17 +45,20 @@ class Keystoneauth:
         self._allows_overrides = settings.allow_overrides
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        if _ACCESS_CONTROL in environ and self._means_account_acl(environ):
+        if _ACCESS_CONTROL in environ and self._sets_account_acl(environ):
             refusal = page(HTTPStatus.NOT_IMPLEMENTED, "Accounts of Keystone projects have no ACLs of their own.")
             return refusal(environ, start_response)
         if environ.get(AUTHORIZE_OVERRIDE) and not self._allows_overrides:
             withdraw_override(environ)
-        # Also where this request was let through: what filters ask on its behalf is still authorized (CVE-2026-71191).
+        # Even if this request is pre-authorized, the subrequests that filters send for it are not (CVE-2026-71191).
         self._prepare(environ)
         return self._app(environ, start_response)
 
-    def _means_account_acl(self, environ: Environ) -> bool:
-        """Whether a client sets the ACL of an account of ours: taken in silence it would be believed to count."""
+    def _sets_account_acl(self, environ: Environ) -> bool:
+        """Returns whether the request sets an account ACL on one of this filter's accounts.
+
+        Such a request is refused, because a client would otherwise assume that the ACL is enforced.
+        """
         path = _path(environ)
         return (
             path is not None
@@ -68,7 +72,7 @@ class Keystoneauth:
         path = _path(environ)
         identity: Identity | None = environ.get(IDENTITY)
         if identity is not None and self._access.is_reseller(identity):
-            # Now: filters behind ask before the proxy has anything authorized.
+            # Set this early, because later filters read it before the proxy authorizes the request.
             environ[RESELLER] = True
         if path is not None and path.account is not None and self._access.prefix_of(path.account) is None:
             leave_unclaimed(environ)
@@ -76,16 +80,19 @@ class Keystoneauth:
         claim(environ, self._access.authorize)
         if identity is None or path is None or path.account is None:
             return
-        # An id, quoted: what stands here must never read as one of tempauth's groups.
+        # The id is quoted so that the value can never be parsed as a tempauth group.
         environ[REMOTE_USER] = f"keystone:{quoted(identity.user_id)}"
         if path.obj is None and environ["REQUEST_METHOD"] in ("PUT", "POST"):
-            self._keep_domain(environ, path.account, identity)
+            self._record_domain(environ, path.account, identity)
 
-    def _keep_domain(self, environ: Environ, account: str, identity: Identity) -> None:
-        """Have the account's next change, or its making, say the domain of its project, where nothing says it yet.
+    def _record_domain(self, environ: Environ, account: str, identity: Identity) -> None:
+        """Makes a request that creates or changes the account record the project's domain, unless it is already
+        recorded.
 
-        Only a token of the project knows it. Until one comes, an account that a reseller administrator makes is marked
-        as of an unknown domain, or names in its ACLs would count as if it were of the default one."""
+        Only a token of the project reveals the domain. Until such a token is seen, an account that a reseller
+        administrator creates is marked as having an unknown domain. Otherwise, names in its ACLs would be accepted as
+        if it were in the default domain.
+        """
         info = environ.get(INFO)
         if info is None:
             return
@@ -99,7 +106,7 @@ class Keystoneauth:
 
 
 def _path(environ: Environ) -> ClientPath | None:
-    """None also for names that are not UTF-8: whoever looks at them next refuses them."""
+    """Returns the client path, or None if there is none or it is not UTF-8. A later filter refuses such names."""
     try:
         return client_path_of(environ)
     except InvalidName:

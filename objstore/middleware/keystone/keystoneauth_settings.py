@@ -1,4 +1,4 @@
-"""The options of [filter:keystoneauth]: prefixes of accounts, and which roles may do what under each."""
+"""The options of [filter:keystoneauth]: the reseller prefixes, and the roles that grant access under each."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ _NO_PREFIX = "''"
 
 @dataclass(frozen=True, slots=True)
 class PrefixRoles:
-    """Roles that count under one reseller prefix, in lower case. service: empty: no X-Service-Token is asked for."""
+    """The lower-case roles that apply under one reseller prefix. If `service` is empty, no X-Service-Token is
+    needed."""
 
     operator: frozenset[str]
     service: frozenset[str]
@@ -25,8 +26,8 @@ class PrefixRoles:
 
 @dataclass(frozen=True)
 class KeystoneauthSettings(Settings):
-    """operator_roles, service_roles and project_reader_roles may be given for one prefix alone:
-    SERVICE_service_roles = service; for the empty prefix two single quotes stand before the name."""
+    """operator_roles, service_roles and project_reader_roles can be set for a single prefix, as in
+    SERVICE_service_roles = service. For the empty prefix, put two single quotes before the option name."""
 
     reseller_prefix: tuple[str, ...] = setting(
         "AUTH", reseller_prefixes, "Accounts are one of these, an underscore and the id of a Keystone project."
@@ -82,7 +83,7 @@ class KeystoneauthSettings(Settings):
         return settings, problems
 
     def roles(self, prefix: str) -> PrefixRoles:
-        """prefix: one of reseller_prefix."""
+        """Returns the roles for a prefix, which must be listed in reseller_prefix."""
         return PrefixRoles(*(self._roles(prefix, option) for option in _PER_PREFIX))
 
     def _roles(self, prefix: str, option: str) -> frozenset[str]:

@@ -1,9 +1,10 @@
-"""Asking Keystone: our own token, and what others' tokens are worth.
+"""A Keystone client that obtains the service user's token and validates the tokens of clients.
 
-Our token is that of a service user, got by its password, renewed before it ends and when Keystone no longer knows it.
-Whoever waits for Keystone waits in a green thread of its own. Once it does not answer, others are told so for a moment
-without asking again, and never more than a bounded number ask at once: a slow Keystone costs those alone whose tokens
-nobody knows yet.
+The service token is obtained with a password. It is renewed before it expires, and when Keystone rejects it.
+
+Each caller waits for Keystone in its own green thread, and the number of concurrent requests is bounded. After Keystone
+fails to respond, further calls fail immediately for a short time. A slow Keystone therefore delays only requests whose
+tokens are not cached.
 """
 
 from __future__ import annotations
@@ -19,22 +20,22 @@ from objstore.http.status import HTTPStatus
 from objstore.middleware.keystone.tokens import Credentials, NotAToken, expiry_of, identity_of, is_refusal
 from objstore.runtime.single_flight import SingleFlight
 
-_ANSWER_BYTES = 1 << 20
+_RESPONSE_BYTES = 1 << 20
 _RENEW_BEFORE_S = 60.0
 _QUIET_S = 1.0
-"""After a failure: how long nobody asks. Short, so that Keystone is soon back; a crowd learns from one failure."""
+"""The pause after a failure. It is short, so that recovery is noticed quickly, but spares a burst of callers."""
 _REFUSED_QUIET_S = 10.0
-"""After our own password was refused: identity services lock users that try again and again."""
-_ASKING_AT_MOST = 64
-_SAY_AGAIN_S = 60.0
+"""The pause after Keystone rejects the service password. Identity services lock users that retry too often."""
+_IN_FLIGHT_MAX = 64
+_LOG_AGAIN_S = 60.0
 
 
 class KeystoneAway(DomainError):
-    """No word from Keystone about a token: nothing is known of it, good or bad."""
+    """Keystone could not validate a token, so the token is neither known to be valid nor known to be invalid."""
 
 
 class Keystone:
-    """One identity service, by its v3 API. Used by green threads of one process."""
+    """A client of the v3 API of one identity service, shared by the green threads of a process."""
 
     def __init__(
         self,
@@ -48,8 +49,12 @@ class Keystone:
         monotonic: Callable[[], float] = time.monotonic,
         logger: logging.Logger | None = None,
     ) -> None:
-        """auth_url: with or without /v3. timeout_s: for a whole answer. tries: at most, when Keystone breaks off in the
-        middle."""
+        """Creates a client without contacting Keystone.
+
+        auth_url: Keystone's URL, with or without /v3.
+        timeout_s: The deadline for a complete response.
+        tries: The maximum number of attempts if Keystone closes the connection during a request.
+        """
         self._outgoing = outgoing
         self._url = api_url(auth_url)
         self._credentials = credentials
@@ -61,82 +66,84 @@ class Keystone:
         self._token = ""
         self._token_ends = 0.0
         self._renewals: SingleFlight[str] = SingleFlight()
-        self._asking = 0
+        self._in_flight = 0
         self._quiet_until = 0.0
         self._why_quiet = ""
-        self._said = ("", 0.0)
+        self._last_logged = ("", 0.0)
 
     def validate(self, token: str, *, allow_expired: bool = False) -> Identity | None:
-        """Whom a token stands for; None when it is invalid, expired or revoked. Raises KeystoneAway, GivenUp.
+        """Returns the identity of a token, or None if the token is invalid, expired or revoked.
 
-        allow_expired: also one that is over, for as long as Keystone allows that to services.
+        allow_expired: Also accept an expired token, for as long as Keystone allows services to do so.
+
+        Raises KeystoneUnavailable or GivenUp.
         """
         self._enter()
         try:
-            return self._validated(token, "&allow_expired=1" if allow_expired else "")
+            return self._validate(token, "&allow_expired=1" if allow_expired else "")
         finally:
-            self._asking -= 1
+            self._in_flight -= 1
 
     def _enter(self) -> None:
         if self._monotonic() < self._quiet_until:
             raise KeystoneAway(self._why_quiet)
-        if self._asking >= _ASKING_AT_MOST:
-            raise KeystoneAway(f"{self._url}: {_ASKING_AT_MOST} requests wait for an answer already")
-        self._asking += 1
+        if self._in_flight >= _IN_FLIGHT_MAX:
+            raise KeystoneAway(f"{self._url}: {_IN_FLIGHT_MAX} requests wait for an answer already")
+        self._in_flight += 1
 
-    def _validated(self, token: str, query: str) -> Identity | None:
+    def _validate(self, token: str, query: str) -> Identity | None:
         for is_last in (False, True):
             own = self._own_token()
-            answer = self._ask(
+            response = self._request(
                 "GET", f"/auth/tokens?nocatalog{query}", [("X-Auth-Token", own), ("X-Subject-Token", token)]
             )
-            if answer.status == HTTPStatus.UNAUTHORIZED and not is_last:
+            if response.status == HTTPStatus.UNAUTHORIZED and not is_last:
                 if self._token == own:
                     self._token = ""
                 continue
             break
-        if answer.status == HTTPStatus.OK:
+        if response.status == HTTPStatus.OK:
             try:
-                identity = identity_of(answer.body)
+                identity = identity_of(response.body)
             except NotAToken as error:
                 raise self._failure(f"its answer is of no use: {error}") from None
-            self._answers()
+            self._note_success()
             return identity
-        if answer.status == HTTPStatus.NOT_FOUND and is_refusal(answer.body):
-            self._answers()
+        if response.status == HTTPStatus.NOT_FOUND and is_refusal(response.body):
+            self._note_success()
             return None
-        raise self._failure(_meaning(answer.status))
+        raise self._failure(_meaning(response.status))
 
     def _own_token(self) -> str:
-        """Ours; those who come while it is renewed wait for that."""
+        """Returns the service user's token. Concurrent callers wait for a single renewal."""
         if self._token and self._now() < self._token_ends - _RENEW_BEFORE_S:
             return self._token
-        return self._renewals.run("", self._renewed)
+        return self._renewals.run("", self._renew)
 
-    def _renewed(self) -> str:
+    def _renew(self) -> str:
         body = self._credentials.request()
-        answer = self._ask("POST", "/auth/tokens?nocatalog", [("Content-Type", "application/json")], body)
-        if answer.status == HTTPStatus.UNAUTHORIZED:
-            raise self._away(
+        response = self._request("POST", "/auth/tokens?nocatalog", [("Content-Type", "application/json")], body)
+        if response.status == HTTPStatus.UNAUTHORIZED:
+            raise self._suspend(
                 "it refuses our own user and password: check username, password and project_name of this section",
                 _REFUSED_QUIET_S,
             )
-        token = answer.headers.get("x-subject-token", "")
-        if answer.status != HTTPStatus.CREATED or not token:
-            raise self._away(f"no token for our own user: {_meaning(answer.status)}")
+        token = response.headers.get("x-subject-token", "")
+        if response.status != HTTPStatus.CREATED or not token:
+            raise self._suspend(f"no token for our own user: {_meaning(response.status)}")
         try:
-            self._token_ends = expiry_of(answer.body)
+            self._token_ends = expiry_of(response.body)
         except NotAToken as error:
-            raise self._away(f"no token for our own user: {error}") from None
+            raise self._suspend(f"no token for our own user: {error}") from None
         self._token = token
         return token
 
-    def _ask(self, method: str, target: str, headers: list[tuple[str, str]], body: bytes = b"") -> Answer:
+    def _request(self, method: str, target: str, headers: list[tuple[str, str]], body: bytes = b"") -> Answer:
         headers = [*headers, ("Accept", "application/json")]
         for left in reversed(range(self._tries)):
             try:
                 return self._outgoing.request(
-                    method, self._url + target, headers, body, limit_bytes=_ANSWER_BYTES, deadline_s=self._timeout_s
+                    method, self._url + target, headers, body, limit_bytes=_RESPONSE_BYTES, deadline_s=self._timeout_s
                 )
             except ServiceBroken as error:
                 if not left:
@@ -144,34 +151,34 @@ class Keystone:
             except BadAnswer as error:
                 raise self._failure(str(error)) from None
             except ServiceError as error:
-                raise self._away(str(error)) from None
+                raise self._suspend(str(error)) from None
         raise AssertionError("at least one try")
 
-    def _away(self, why: str, quiet_s: float = _QUIET_S) -> KeystoneAway:
-        """A failure that others would meet, too: they do not ask for a moment."""
+    def _suspend(self, why: str, quiet_s: float = _QUIET_S) -> KeystoneAway:
+        """Records a failure that would affect all callers, and suspends requests for `quiet_s` seconds."""
         error = self._failure(why)
         self._quiet_until, self._why_quiet = self._monotonic() + quiet_s, str(error)
         return error
 
     def _failure(self, why: str) -> KeystoneAway:
-        """What went wrong, said now and then. It may be about this one token: others go on asking."""
+        """Logs a failure, at a limited rate. Other requests continue, because it may concern only one token."""
         error = KeystoneAway(f"{self._url}: {why}")
         now = self._monotonic()
-        said, when = self._said
-        if said != why or now - when > _SAY_AGAIN_S:
-            self._said = (why, now)
+        logged, when = self._last_logged
+        if logged != why or now - when > _LOG_AGAIN_S:
+            self._last_logged = (why, now)
             self._logger.error("keystone=%s: tokens cannot be checked: %s", self._url, why)
         return error
 
-    def _answers(self) -> None:
+    def _note_success(self) -> None:
         self._quiet_until = 0.0
-        if self._said[0]:
-            self._said = ("", 0.0)
+        if self._last_logged[0]:
+            self._last_logged = ("", 0.0)
             self._logger.info("keystone=%s: answers again", self._url)
 
 
 def api_url(auth_url: str) -> str:
-    """http://host:5000, …/identity/ or …/v3 -> the address of the v3 API without a slash at its end."""
+    """Returns the v3 API URL, without a trailing slash, for a URL such as http://host:5000, …/identity/ or …/v3."""
     url = auth_url.rstrip("/")
     return url if url.endswith("/v3") else f"{url}/v3"
 

@@ -1,4 +1,4 @@
-"""The token API of Keystone v3, as values: what is asked, and what an answer says. No I/O.
+"""The request and response documents of Keystone's v3 token API. This module does no I/O.
 
 Source: docs.openstack.org/api-ref/identity/v3 "Authentication and token management".
 """
@@ -19,14 +19,15 @@ _ROLES_AT_MOST = 1000
 
 
 class NotAToken(ValueError):
-    """A document that does not say what a token's must. Nothing of it is quoted."""
+    """A document is not a valid description of a token. The message never quotes the document."""
 
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """A service user, and what its token is for: a project, else a domain, a trust or the whole system.
+    """A service user and the scope of its token: a project, or else a domain, a trust or the whole system.
 
-    User and project by id, or by name and domain."""
+    The user and the project are each identified by an id, or by a name and a domain.
+    """
 
     password: str = field(repr=False)
     user_id: str = ""
@@ -43,7 +44,7 @@ class Credentials:
     is_for_system: bool = False
 
     def request(self) -> bytes:
-        """The body of POST /v3/auth/tokens."""
+        """Returns the body of POST /v3/auth/tokens."""
         user = _named(self.user_id, self.username, self.user_domain_id, self.user_domain_name)
         identity = {"methods": ["password"], "password": {"user": {**user, "password": self.password}}}
         auth: dict[str, Any] = {"identity": identity}
@@ -72,12 +73,12 @@ def _named(id_: str, name: str, domain_id: str, domain_name: str) -> dict[str, A
 
 
 def identity_of(body: bytes) -> Identity:
-    """The identity in the answer to GET /v3/auth/tokens. Raises NotAToken."""
+    """Returns the identity in the response to GET /v3/auth/tokens. Raises InvalidTokenDocument."""
     try:
         token = json.loads(body)["token"]
         user = token["user"]
         if token.get("application_credential", {}).get("access_rules") is not None:
-            # We did not say that we would keep them, so Keystone should not have called the token valid.
+            # The request did not offer to enforce access rules, so Keystone should have rejected this token.
             raise NotAToken("a token with access rules, which are not served here")
         project, domain = token.get("project") or {}, token.get("domain") or {}
         return Identity(
@@ -102,7 +103,7 @@ def identity_of(body: bytes) -> Identity:
 
 
 def expiry_of(body: bytes) -> float:
-    """The expiry, in Unix seconds, in the answer to POST /v3/auth/tokens. Raises NotAToken."""
+    """Returns the expiry (Unix seconds) in the response to POST /v3/auth/tokens. Raises InvalidTokenDocument."""
     try:
         return seconds_of(json.loads(body)["token"]["expires_at"])
     except (ValueError, KeyError, TypeError, RecursionError):
@@ -110,8 +111,10 @@ def expiry_of(body: bytes) -> float:
 
 
 def is_refusal(body: bytes) -> bool:
-    """Whether the body of a 404 is Keystone's own. That of some other server at a wrong auth_url says nothing about a
-    token."""
+    """Returns whether the body of a 404 is a Keystone error.
+
+    A 404 from another server, reached through a wrong auth_url, does not mean that the token is invalid.
+    """
     try:
         return isinstance(json.loads(body)["error"]["code"], int)
     except (ValueError, KeyError, TypeError, RecursionError):
@@ -119,7 +122,7 @@ def is_refusal(body: bytes) -> bool:
 
 
 def seconds_of(stamp: str) -> float:
-    """'2026-11-07T02:58:43.578887Z' as seconds since 1970. Raises ValueError, TypeError."""
+    """Converts a time such as '2026-11-07T02:58:43.578887Z' to Unix seconds. Raises ValueError or TypeError."""
     moment = datetime.datetime.fromisoformat(stamp)
     if moment.tzinfo is None:
         moment = moment.replace(tzinfo=datetime.UTC)

@@ -1,7 +1,7 @@
-"""Options that Keystone's own filter has, or had, and that mean nothing here. A section with them works all the same.
+"""Current and former options of keystonemiddleware that are accepted here but have no effect.
 
 Source: `oslo-config-generator --namespace keystonemiddleware.auth_token` of keystonemiddleware 14, and for the former
-ones docs.openstack.org/liberty/config-reference/content/networking-options-auth_token.html.
+options docs.openstack.org/liberty/config-reference/content/networking-options-auth_token.html.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from objstore.config.settings import unused
 from objstore.middleware.keystone.user_settings import KeystoneUserSettings
 
 _CACHE = "answers are cached, always encrypted, where the filter cache of this pipeline says"
-_ASKED = "auth_url is asked, whatever the catalog says"
+_NO_CATALOG = "auth_url is asked, whatever the catalog says"
 _ONE_FILE = "all options stand in this section"
 _BOUND = "tokens are not bound to anything"
 _SIGNED = "Keystone is asked about every token, and no signature is checked here"
@@ -40,8 +40,8 @@ class UnusedAuthtokenSettings(KeystoneUserSettings):
     memcache_sasl_enabled: str = unused(_CACHE)
     memcache_username: str = unused(_CACHE)
     memcache_password: str = unused(_CACHE)
-    region_name: str = unused(_ASKED)
-    interface: str = unused(_ASKED)
+    region_name: str = unused(_NO_CATALOG)
+    interface: str = unused(_NO_CATALOG)
     service_type: str = unused("tokens with access rules are refused")
     include_service_catalog: str = unused("nobody here needs the catalog", "false")
     auth_section: str = unused(_ONE_FILE)

@@ -1,6 +1,6 @@
-"""The options by which a filter says who it is to Keystone: a user with a password, and the project it asks for.
+"""The options with which a filter authenticates to Keystone: a user, its password and the scope of its token.
 
-Names are those of keystoneauth's password plugin (docs.openstack.org/keystoneauth/latest/plugin-options.html).
+The names are those of keystoneauth's password plugin (docs.openstack.org/keystoneauth/latest/plugin-options.html).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _scope = Kind(choice("", "all").parse, "all, or nothing")
 
 @dataclass(frozen=True)
 class KeystoneUserSettings(Settings):
-    """Base of the settings of filters that need a token of their own."""
+    """The base class for the settings of filters that need their own Keystone token."""
 
     username: str = setting(
         "",
@@ -68,7 +68,7 @@ class KeystoneUserSettings(Settings):
         )
 
     def _domain(self, id_: str, name: str) -> tuple[str, str]:
-        """The id and the name of a domain, as far as they are given; it is the one called default where neither is."""
+        """Returns (id, name) of a domain as given, or of the default domain if both are empty."""
         if id_ or name:
             return id_, name
         return self.default_domain_id or ("" if self.default_domain_name else "default"), self.default_domain_name

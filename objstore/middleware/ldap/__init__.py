@@ -1,1 +1,1 @@
-"""LDAP: users of a directory log in as those of tempauth do (ldapauth)."""
+"""The ldapauth filter, with which the users of an LDAP directory log in like tempauth users."""

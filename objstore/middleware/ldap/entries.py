@@ -1,4 +1,4 @@
-"""What the entry of a user says about it: its name, and whether it is locked. Pure."""
+"""Pure functions that read a user's name and lock state from a directory entry."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import Self
 from objstore.middleware.ldap.wire import Entry
 
 LOCK_ATTRIBUTES = ("userAccountControl", "pwdAccountLockedTime", "nsAccountLock")
-"""Of Active Directory, of OpenLDAP's ppolicy, of 389 Directory Server and FreeIPA."""
+"""The lock attributes of Active Directory, of OpenLDAP's ppolicy, and of 389 Directory Server and FreeIPA."""
 _DISABLED, _LOCKED_OUT = 0x0002, 0x0010
 _COMPARED = re.compile(r"(?:^|\()([^()=~<>:]+)=([^()*]*)\{user\}([^()*]*)(?:$|\))")
 
 
 def is_locked(entry: Entry) -> bool:
-    """Whether the directory says that nobody logs in as this. entry: with LOCK_ATTRIBUTES."""
+    """Returns whether the directory marks a user as disabled or locked. The entry must include LOCK_ATTRIBUTES."""
     control, locked_since, lock = (entry.attributes.get(name.lower(), ()) for name in LOCK_ATTRIBUTES)
     flags = int(control[0]) if control and control[0].isdecimal() else 0
     return bool(flags & (_DISABLED | _LOCKED_OUT) or locked_since or "true" in map(str.lower, lock))
@@ -23,7 +23,7 @@ def is_locked(entry: Entry) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class NameRule:
-    """Where an entry has the name that a login gives: in `attribute`, between `before` and `after`."""
+    """The location of the login name in an entry: in `attribute`, between `before` and `after`."""
 
     attribute: str
     before: str
@@ -31,13 +31,16 @@ class NameRule:
 
     @classmethod
     def of(cls, user_filter: str) -> Self | None:
-        """The first attribute that a filter compares with {user}; None when it compares none."""
+        """Returns the rule for the first attribute that a filter compares with {user}, or None if there is none."""
         found = _COMPARED.search(user_filter)
         return cls(*found.groups()) if found else None
 
     def name_in(self, entry: Entry, given: str) -> str:
-        """The name as the entry has it: directories do not tell `Bob` from `bob`, ACLs do. Of several names the given
-        one, else the first in alphabetical order; `given` where the entry shows none."""
+        """Returns the login name as the entry spells it.
+
+        Directories do not distinguish `Bob` from `bob`, but ACLs do. If the entry has several names, the one that
+        matches `given` is preferred, and then the first in alphabetical order. If it has none, `given` is returned.
+        """
         whole = re.compile(f"{re.escape(self.before)}(.+){re.escape(self.after)}", re.IGNORECASE | re.DOTALL)
         values = entry.attributes.get(self.attribute.lower(), ())
         names = [match[1] for match in map(whole.fullmatch, values) if match]

@@ -1,8 +1,10 @@
-"""ldapauth: tempauth's tokens and rights, with users, passwords and groups out of an LDAP directory.
+"""The ldapauth filter: tempauth's tokens and permissions, with users, passwords and groups from an LDAP directory.
 
-GET <auth_prefix>v1.0 with X-Auth-User: account:user and the password as X-Auth-Key. A token proves who asks, as
-tempauth's does (doc/decisions/0006-tokens.md): rights are those that the directory gives now, asked again every
-rights_life seconds. While the directory is away, users that are known go on for so long and others get 503.
+A client logs in with GET <auth_prefix>v1.0, X-Auth-User: account:user, and its password in X-Auth-Key. As in tempauth,
+a token only proves identity (doc/decisions/0006-tokens.md). Permissions come from the directory, which is queried again
+every rights_life seconds.
+
+While the directory is unavailable, cached users keep their access until that interval ends. Other users get 503.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from objstore.middleware.tempauth_users import Source, Users
 @reads(LdapauthSettings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Tempauth]:
     settings = settings_for(LdapauthSettings, global_conf, local_conf)
-    people = _people(settings, global_conf.get("__file__", "") or "configuration")
+    users = _directory_users(settings, global_conf.get("__file__", "") or "configuration")
     source = Source.find(global_conf.get("__file__", ""), local_conf, "ldapauth")
     capabilities.register("ldapauth", account_acls=True)
 
@@ -33,13 +35,13 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         secrets = load_cluster(swift_dir_of(global_conf)).secrets
         return derived_key(b"ldapauth\0" + secrets.prefix + b"\0" + secrets.suffix)
 
-    return lambda app: Tempauth(app, settings, default_key=default_key, source=source, users=people)
+    return lambda app: Tempauth(app, settings, default_key=default_key, source=source, users=users)
 
 
-def _people(settings: LdapauthSettings, file: str) -> Users:
-    """The users of the directory. file: where the settings stand, for errors. Raises ConfigError."""
+def _directory_users(settings: LdapauthSettings, file: str) -> Users:
+    """Returns the directory's user store. `file` names the configuration file in errors. Raises ConfigError."""
     try:
-        # Here, so that nobody needs the library who does not use the filter.
+        # Imported here, so that ldap3 is only required where the filter is used.
         from objstore.middleware.ldap.people import People
         from objstore.middleware.ldap.wire import LdapServer
     except ImportError as error:

@@ -1,8 +1,8 @@
-"""The users of a directory as users of tempauth: who they are, and which rights their groups give them.
+"""A tempauth user store that reads users and their permissions from an LDAP directory.
 
-A user of an account is somebody in the account's group of members, or of administrators. Nothing that stands in the
-directory becomes a group here by its mere name: groups of rights are named by options, and a name that reads as a right
-(AUTH_test, test:tester, .admin) is none.
+A user belongs to an account if they are in the account's member group or administrator group. A directory group never
+takes effect through its name alone: the settings name the groups that count, and a name that tempauth would interpret
+as a permission (AUTH_test, test:tester, .admin) is ignored.
 """
 
 from __future__ import annotations
@@ -28,57 +28,60 @@ from objstore.runtime.single_flight import GivenUp, SingleFlight
 T = TypeVar("T")
 _NAME_CHARACTERS = 255
 _GROUPS_AT_MOST = 1000
-_KNOWN = 4096
+_CACHE_ENTRIES = 4096
 _IDLE_S_MAX = 120.0
-"""Firewalls drop connections that are idle for some minutes, and tell neither side."""
+"""Firewalls silently drop connections that have been idle for a few minutes."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Known:
-    """The directory's answer about a name: a user, or that there is none."""
+class _Lookup:
+    """The result of a directory lookup. `user` is None if there is no such user."""
 
     user: User | None
     is_locked: bool = False
 
 
 class People:
-    """The Users of tempauth.py, out of a directory. Used by green threads of one process."""
+    """A UserStore backed by a directory, shared by the green threads of a process."""
 
     def __init__(
         self, settings: LdapauthSettings, server: LdapServer, now: Callable[[], float] = time.monotonic
     ) -> None:
-        """Raises ValueError for filters that are not valid."""
+        """Raises ValueError if user_filter or group_filter is invalid."""
         self._settings = settings
         self._server = server
-        self._known = MemoryCache(_KNOWN, now)
+        self._cache = MemoryCache(_CACHE_ENTRIES, now)
         self._now = now
         self._name_rule = NameRule.of(settings.user_filter)
         named_by = [self._name_rule.attribute] if self._name_rule else []
         self._attributes = tuple(dict.fromkeys([*settings.identity_attributes, *LOCK_ATTRIBUTES, *named_by]))
-        self._asked: SingleFlight[_Known] = SingleFlight()
+        self._lookups: SingleFlight[_Lookup] = SingleFlight()
         self._idle: list[LdapConnection] = []
-        self._room = green.Semaphore(settings.connections)
+        self._slots = green.Semaphore(settings.connections)
         check_filter(settings.user_filter.format(user="x"))
         check_filter(settings.group_filter.format(dn="x", user="x"))
 
     def find(self, identity: str, *, fresh: bool = False) -> User | None:
-        """A user of an account as it is now, or was rights_life ago; None when there is none. Raises LdapAway.
+        """Returns a user of an account, or None. The result may be up to rights_life seconds old.
 
-        fresh: for a login, so a locked user is found, too. A lock may be over, and only the directory knows: is_right()
-        finds out."""
-        known: _Known | None = None if fresh else self._known.get(identity)
+        fresh: Bypass the cache and also return a locked user, for a login. The lock may have expired, which only the
+        directory can determine, in verify_key().
+
+        Raises LdapUnavailable.
+        """
+        known: _Lookup | None = None if fresh else self._cache.get(identity)
         if known is None:
-            known = self._asked_once(identity)
+            known = self._look_up_once(identity)
             self._remember(identity, known)
         return None if known.is_locked and not fresh else known.user
 
-    def _remember(self, identity: str, known: _Known) -> None:
+    def _remember(self, identity: str, known: _Lookup) -> None:
         if self._settings.rights_life:
             for name in {identity, known.user.identity if known.user else identity}:
-                self._known.set(name, known, self._settings.rights_life)
+                self._cache.set(name, known, self._settings.rights_life)
 
     def is_right(self, user: User, key: str) -> bool:
-        """Whether a password is the user's, as the directory says. Raises LdapAway."""
+        """Returns whether the directory accepts a password for the user. Raises LdapUnavailable."""
         if not key or "\0" in key:
             return False
         with self._permit():
@@ -87,13 +90,13 @@ class People:
                 return False
             if not is_locked(entry):
                 return True
-            # Either this login has ended a lock that was over, or the directory does not enforce what it says.
-            self._known.delete(user.identity)
+            # Either this login has cleared an expired lock, or the directory does not enforce its locks.
+            self._cache.delete(user.identity)
             entry = self._with_idle(lambda connection: self._entry(connection, user.name))
             return entry is not None and not is_locked(entry)
 
     def _binds(self, dn: str, key: str) -> bool:
-        # A connection of its own: it is the user's from here on, and nobody else may ask with those rights.
+        # Use a separate connection, because after the bind it has this user's permissions and must not be reused.
         connection = LdapConnection(self._server)
         try:
             return connection.bind(dn, key)
@@ -101,62 +104,65 @@ class People:
             connection.close()
 
     def close(self) -> None:
-        """Close what is idle."""
+        """Closes the idle connections."""
         while self._idle:
             self._idle.pop().close()
 
-    def _asked_once(self, identity: str) -> _Known:
+    def _look_up_once(self, identity: str) -> _Lookup:
         try:
-            return self._asked.run(identity, lambda: self._look_up(identity))
+            return self._lookups.run(identity, lambda: self._look_up(identity))
         except GivenUp:
             raise LdapAway(f"{self._server}: the question was given up") from None
 
-    def _look_up(self, identity: str) -> _Known:
+    def _look_up(self, identity: str) -> _Lookup:
         account, _, name = identity.partition(":")
         if not (_is_name(account) and _is_name(name) and self._is_plain(account)):
-            return _Known(None)
+            return _Lookup(None)
         with self._permit():
             return self._with_idle(lambda connection: self._user(connection, account, name))
 
-    def _user(self, connection: LdapConnection, account: str, given: str) -> _Known:
+    def _user(self, connection: LdapConnection, account: str, given: str) -> _Lookup:
         entry = self._entry(connection, given)
         if entry is None:
-            return _Known(None)
+            return _Lookup(None)
         name = self._name_rule.name_in(entry, given) if self._name_rule else given
         if not _is_name(name):
-            return _Known(None)
+            return _Lookup(None)
         groups = self._rights(account, self._groups(connection, entry, account, name))
         if groups is None:
-            return _Known(None)
-        return _Known(User(account, name, "", groups, None, self._binding(entry, account, name)), is_locked(entry))
+            return _Lookup(None)
+        return _Lookup(User(account, name, "", groups, None, self._binding(entry, account, name)), is_locked(entry))
 
     def _entry(self, connection: LdapConnection, name: str) -> Entry | None:
-        """The entry of a user; None when there is none, or more than one."""
+        """Returns the entry of a user, or None unless exactly one entry matches."""
         settings = self._settings
         filter_ = settings.user_filter.format(user=escaped(name))
         found = connection.search(settings.user_base, filter_, self._attributes, at_most=1)
         return found[0] if len(found) == 1 else None
 
     def _groups(self, connection: LdapConnection, entry: Entry, account: str, name: str) -> frozenset[str]:
-        """The user's groups, of those that mean something here: a directory cuts long answers off."""
+        """Returns the user's groups. Only relevant groups are requested, because directories truncate long results."""
         settings = self._settings
         attribute = settings.group_attribute
-        named = "".join(f"({attribute}={escaped(group)})" for group in sorted(self._meaningful(account)))
+        named = "".join(f"({attribute}={escaped(group)})" for group in sorted(self._relevant_groups(account)))
         filter_ = both(settings.group_filter.format(dn=escaped(entry.dn), user=escaped(name)), f"(|{named})")
         found = connection.search(settings.group_base, filter_, (attribute,), at_most=_GROUPS_AT_MOST)
         if len(found) > _GROUPS_AT_MOST:
             raise LdapAway(f"{self._server}: {entry.dn!r} is in more than {_GROUPS_AT_MOST} groups")
         return frozenset(value for group in found for value in group.attributes.get(attribute.lower(), ()))
 
-    def _meaningful(self, account: str) -> set[str]:
-        """Names of the groups that _rights() looks for."""
+    def _relevant_groups(self, account: str) -> set[str]:
+        """Returns the names of the groups that _rights() checks."""
         settings = self._settings
         ours = (settings.member_group.format(account=account), settings.admin_group.format(account=account))
         return {*ours, settings.reseller_admin_group, settings.reseller_reader_group, *settings.extra_groups} - {""}
 
     def _rights(self, account: str, groups: frozenset[str]) -> tuple[str, ...] | None:
-        """The groups of tempauth; None for who is not of the account, whatever else they may do: whoever logs in to an
-        account is meant by ACLs that name it."""
+        """Maps directory groups to tempauth groups.
+
+        Returns None if the user does not belong to the account, whatever other permissions they have, because ACLs that
+        name an account match every user who logs in to it.
+        """
         settings = self._settings
         is_admin = settings.admin_group.format(account=account) in groups
         if not is_admin and settings.member_group.format(account=account) not in groups:
@@ -169,23 +175,25 @@ class People:
         return (*rights, *(group for group in settings.extra_groups if group in groups and self._is_plain(group)))
 
     def _is_plain(self, group: str) -> bool:
-        """Whether a group's name reads as nothing but a group."""
+        """Returns whether a name cannot be mistaken for an account, a user or a special group."""
         prefixes = tuple(prefix for prefix in self._settings.reseller_prefix if prefix)
         return not (group.startswith((".", *prefixes)) or ":" in group or "," in group)
 
     def _binding(self, entry: Entry, account: str, name: str) -> str:
-        """What ends a token when it changes: the entry's DN, and the attributes that tell one user or password from
-        the next."""
-        facts = [entry.dn]
+        """Returns the value to which the user's tokens are bound. A token becomes invalid when the value changes.
+
+        The value is derived from the entry's DN and from the attributes that change with the user or the password.
+        """
+        values = [entry.dn]
         for attribute in self._settings.identity_attributes:
-            facts += [attribute, *entry.attributes.get(attribute.lower(), ())]
+            values += [attribute, *entry.attributes.get(attribute.lower(), ())]
         key = f"objstore ldap token of {account}:{name}".encode()
-        return hmac.new(key, "\0".join(facts).encode("utf-8", "surrogateescape"), hashlib.sha256).hexdigest()[:32]
+        return hmac.new(key, "\0".join(values).encode("utf-8", "surrogateescape"), hashlib.sha256).hexdigest()[:32]
 
     # Connections
 
     def _permit(self) -> _Permit:
-        return _Permit(self._room, self._server)
+        return _Permit(self._slots, self._server)
 
     def _with_idle(self, call: Callable[[LdapConnection], T]) -> T:
         connection = self._connection()
@@ -199,7 +207,7 @@ class People:
         return result
 
     def _connection(self) -> LdapConnection:
-        """One that looks users up: idle, else new."""
+        """Returns a connection for lookups: an idle one if possible, or else a new one."""
         while self._idle and self._now() - self._idle[0].idle_since_s > _IDLE_S_MAX:
             self._idle.pop(0).close()
         while self._idle:
@@ -219,21 +227,21 @@ class People:
 
 
 class _Permit:
-    """Room for one conversation; whoever has waited too long for it is told that the directory is away."""
+    """A slot for one use of the directory. Raises LdapUnavailable if no slot becomes free in time."""
 
-    def __init__(self, room: green.Semaphore, server: LdapServer) -> None:
-        self._room = room
+    def __init__(self, slots: green.Semaphore, server: LdapServer) -> None:
+        self._slots = slots
         self._server = server
 
     def __enter__(self) -> None:
         try:
             with green.deadline(self._server.timeout_s):
-                self._room.acquire()
+                self._slots.acquire()
         except TimedOut:
             raise LdapAway(f"{self._server}: too many wait for it") from None
 
     def __exit__(self, *_: object) -> None:
-        self._room.release()
+        self._slots.release()
 
 
 def _is_name(text: str) -> bool:

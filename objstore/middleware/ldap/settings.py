@@ -1,4 +1,4 @@
-"""The options of [filter:ldapauth]: where the directory is, how users and groups are found in it; and tempauth's."""
+"""The options of [filter:ldapauth]: the directory's address, the user and group searches, and tempauth's options."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def _url(value: str) -> str:
 
 
 def _template(*fields: str) -> Kind:
-    """A text with {fields}: of these, and of no others."""
+    """Returns the Kind of a text that may contain these {fields} and no others."""
 
     def parse(value: str) -> str:
         unknown = [found for found in _FIELD.findall(value) if found not in fields]
@@ -44,9 +44,9 @@ _ldap_url = Kind(_url, "ldap://host, ldaps://host, with :port where it is anothe
 
 @dataclass(frozen=True)
 class LdapauthSettings(TempauthSettings):
-    """Users and rights come from the directory: a user may log in to an account as member or as administrator, for
-    which it is in the directory's group of that name. Access keys for S3 are lines access_key_<ID>, which objstore user
-    writes. A prefix's own rule is <PREFIX>_require_group = <group>."""
+    """Users and permissions come from the directory. A user can log in to an account if they are in its member_group or
+    admin_group. S3 access keys are access_key_<ID> lines, which `objstore user` writes. To require a group for a single
+    prefix, set <PREFIX>_require_group = <group>."""
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (KEY_PREFIX, KEY_LINE)
 

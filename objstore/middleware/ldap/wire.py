@@ -1,8 +1,8 @@
-"""ldap3 over our own streams: the only module that knows the library.
+"""LDAP connections that run ldap3 over green streams. No other module imports ldap3.
 
-ldap3 brings sockets of its own, which would stop every request of a worker; of it we use what makes and reads messages.
-A connection here waits in green threads, with a deadline for every answer, verifies TLS as http/tls.py does and reads
-at most a bounded answer. Referrals are not followed: nobody's password is sent where a directory says.
+ldap3's own sockets would block every request of a worker, so the library is only used to encode and decode messages. A
+connection waits in its green thread, has a deadline for every response, verifies TLS as http/tls.py does, and limits
+the size of a response. Referrals are not followed, so a directory cannot redirect a password to another server.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from objstore.http.stream import PlainStream, Stream
 from objstore.runtime.green import TimedOut, monotonic
 
 with warnings.catch_warnings():
-    # ldap3 2.9 uses former names of pyasn1.
+    # ldap3 2.9 uses deprecated names of pyasn1.
     warnings.simplefilter("ignore", DeprecationWarning)
     import ldap3
     from ldap3.core.exceptions import LDAPException
@@ -30,22 +30,27 @@ with warnings.catch_warnings():
 
 __all__ = ["Entry", "LdapAway", "LdapConnection", "LdapServer", "both", "check_filter", "escaped"]
 
-_ANSWER_BYTES = 4 << 20
+_RESPONSE_BYTES = 4 << 20
 _START_TLS = "1.3.6.1.4.1.1466.20037"
 _SUCCESS, _SIZE_LIMIT = 0, 4
 _NO_SUCH_OBJECT = 32
 _REFUSED = frozenset({19, 32, 34, 48, 49, 50, 53})
-"""Results of a bind that speak of the user: constraint (locked), no such object, invalid DN, no password there, wrong
-password, no right, unwilling (RFC 4511 appendix A). Any other speaks of the directory."""
+"""The bind results that concern the user (RFC 4511 appendix A): constraint violation (locked), no such object, invalid
+DN, no password set, wrong password, insufficient access, and unwilling to perform. Any other result is a failure of the
+directory."""
 
 
 class LdapAway(UsersAway):
-    """The directory did not answer as one should: nothing is known about a user."""
+    """The directory did not return a usable response, so the state of the user is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class LdapServer:
-    """tls: None only where an operator allows passwords in the clear. starts_tls: on the plain port, first of all."""
+    """The address and connection options of a directory.
+
+    tls: None only if the operator allows plaintext passwords.
+    starts_tls: Connect to the plaintext port and send StartTLS before anything else.
+    """
 
     host: str
     port: int
@@ -60,24 +65,24 @@ class LdapServer:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """attributes: values as text by lower-case name; those that are no UTF-8 in hexadecimal."""
+    """A directory entry. `attributes` maps lower-case names to text values; non-UTF-8 values are in hexadecimal."""
 
     dn: str
     attributes: dict[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 def escaped(text: str) -> str:
-    """A value as it may stand in a filter (RFC 4515)."""
+    """Escapes a value for use in a search filter (RFC 4515)."""
     return str(escape_filter_chars(text))
 
 
 def both(first: str, second: str) -> str:
-    """The filter of who matches two. Either may lack its outer parentheses, which ldap3 lets users leave out."""
+    """Combines two filters with AND. Either may lack its outer parentheses, which ldap3 lets users omit."""
     return "(&" + "".join(part if part.startswith("(") else f"({part})" for part in (first, second)) + ")"
 
 
 def check_filter(text: str) -> None:
-    """Raises ValueError for what is not a filter."""
+    """Raises ValueError if the text is not a valid search filter."""
     try:
         parse_filter(text, None, True, False, None, False)
     except LDAPException as error:
@@ -85,14 +90,15 @@ def check_filter(text: str) -> None:
 
 
 class LdapConnection:
-    """One conversation with a directory, used by one green thread at a time. After LdapAway: close().
+    """A connection to a directory, used by one green thread at a time. Call close() after LdapUnavailable.
 
-    idle_since_s: for who keeps it between two uses."""
+    idle_since_s: Set by the pool that keeps the connection between uses.
+    """
 
     idle_since_s = 0.0
 
     def __init__(self, server: LdapServer) -> None:
-        """Connects, with TLS where the server has it. Raises LdapAway."""
+        """Connects, with TLS if it is configured. Raises LdapUnavailable."""
         self._server = server
         self._ldap = ldap3.Connection(
             ldap3.Server(server.host, server.port, get_info=ldap3.NONE),
@@ -102,7 +108,7 @@ class LdapConnection:
         )
         _install(self._ldap, server)
         try:
-            self._asked(self._ldap.open)
+            self._run(self._ldap.open)
             if server.starts_tls:
                 self._start_tls()
         except BaseException:
@@ -110,22 +116,25 @@ class LdapConnection:
             raise
 
     def bind(self, dn: str, password: str) -> bool:
-        """Whether the password is that of dn. Empty ones never are: a directory would take them for nobody's and say
-        yes (RFC 4513 5.1.2). Raises LdapAway."""
+        """Binds as `dn` and returns whether the password was accepted. Raises LdapUnavailable.
+
+        An empty password is always rejected, because a directory would accept it as an unauthenticated bind (RFC 4513
+        5.1.2).
+        """
         if not dn or not password:
             return False
         simple = {"authentication": ldap3.SIMPLE, "read_server_info": False}
-        self._asked(lambda: self._ldap.rebind(dn, password.encode(), **simple))
+        self._run(lambda: self._ldap.rebind(dn, password.encode(), **simple))
         code = self._ldap.result["result"]
-        # The library remembers what it was given last.
+        # The library would otherwise retain the password.
         self._ldap.password = None
         if code != _SUCCESS and code not in _REFUSED:
             raise LdapAway(f"{self._server}: a login was answered with {self._ldap.result['description']}")
         return bool(code == _SUCCESS)
 
     def search(self, base: str, filter_: str, attributes: Sequence[str], at_most: int) -> list[Entry]:
-        """Entries below base, one more than at_most if there are more. Raises LdapAway."""
-        self._asked(
+        """Returns the entries below `base`, or at_most + 1 of them if there are more. Raises LdapUnavailable."""
+        self._run(
             lambda: self._ldap.search(
                 base,
                 filter_,
@@ -145,7 +154,7 @@ class LdapConnection:
 
     @property
     def is_usable(self) -> bool:
-        """Whether the directory has neither closed it nor said something unasked."""
+        """Whether the directory has neither closed the connection nor sent unsolicited data."""
         transport = self._ldap.socket
         return transport is not None and transport.stream.is_silent()
 
@@ -153,23 +162,23 @@ class LdapConnection:
         self._ldap.strategy.close()
 
     def _start_tls(self) -> None:
-        self._asked(lambda: self._ldap.extended(_START_TLS))
+        self._run(lambda: self._ldap.extended(_START_TLS))
         if self._ldap.result["result"] != _SUCCESS:
             raise LdapAway(f"{self._server}: refuses StartTLS: {self._ldap.result['description']}")
-        self._asked(self._ldap.socket.secure)
+        self._run(self._ldap.socket.secure)
 
-    def _asked(self, call: Any) -> None:
+    def _run(self, call: Any) -> None:
         try:
             call()
         except LDAPException as error:
-            said = str(error) or type(error).__name__
-            raise LdapAway(f"{self._server}: {said}") from None
+            detail = str(error) or type(error).__name__
+            raise LdapAway(f"{self._server}: {detail}") from None
         except (PeerError, OSError) as error:
             raise LdapAway(f"{self._server}: {error}") from None
         except TimedOut:
             raise LdapAway(f"{self._server}: no answer within {self._server.timeout_s:g} s") from None
         except Exception as error:
-            # Whatever the library's decoders raise over an answer that is none: they have no one word for it.
+            # The library's decoders have no common exception type for a malformed response.
             raise LdapAway(f"{self._server}: an answer that cannot be read ({type(error).__name__})") from error
 
 
@@ -188,15 +197,15 @@ def _text(value: bytes) -> str:
 
 
 class _Transport:
-    """A socket for ldap3, on a green stream."""
+    """A socket-like wrapper around a green stream, for ldap3."""
 
     def __init__(self, server: LdapServer, stream: Stream) -> None:
         self.stream: Any = stream
         self._server = server
-        self._left = _ANSWER_BYTES
+        self._left = _RESPONSE_BYTES
 
     def secure(self) -> None:
-        """TLS from here on. Whatever came in the clear behind the answer to StartTLS is an attempt to slip it in."""
+        """Starts TLS. Plaintext that follows the StartTLS response is treated as an injection attempt."""
         if not self.stream.is_silent():
             raise OSError("data in the clear after StartTLS")
         assert isinstance(self.stream, PlainStream) and self._server.tls is not None
@@ -204,25 +213,25 @@ class _Transport:
         self.stream = secured(self.stream, self._server.tls, self._server.host, deadline)
 
     def sendall(self, data: bytes) -> None:
-        self._left = _ANSWER_BYTES
+        self._left = _RESPONSE_BYTES
         self.stream.send(data, self._server.timeout_s)
 
     def recv(self, size: int) -> bytes:
         data: bytes = self.stream.recv(size, self._server.timeout_s)
         self._left -= len(data)
         if self._left < 0:
-            raise OSError(f"an answer of more than {_ANSWER_BYTES} bytes")
+            raise OSError(f"an answer of more than {_RESPONSE_BYTES} bytes")
         return data
 
     def shutdown(self, how: int) -> None:
-        """close() does it."""
+        """Does nothing, because close() ends the connection."""
 
     def close(self) -> None:
         self.stream.close()
 
 
 class _Strategy(SyncStrategy):  # type: ignore[misc]  # ldap3 is untyped
-    """ldap3's strategy for asking and waiting, with a connection that we open."""
+    """ldap3's synchronous strategy, over a connection that this module opens."""
 
     def __init__(self, connection: Any, server: LdapServer) -> None:
         super().__init__(connection)
@@ -238,7 +247,7 @@ class _Strategy(SyncStrategy):  # type: ignore[misc]  # ldap3 is untyped
 
 
 def _install(connection: Any, server: LdapServer) -> None:
-    """Put our strategy in the place of the library's."""
+    """Replaces the library's strategy with _Strategy."""
     connection.strategy = strategy = _Strategy(connection, server)
     for name in ("send", "open", "get_response", "post_send_single_response", "post_send_search"):
         setattr(connection, name, getattr(strategy, name))
