@@ -1,1 +1,1 @@
-"""Encryption at rest: bodies, ETags and user metadata of objects, by keys that only the proxies have."""
+"""Encryption at rest for the bodies, ETags and user metadata of objects, with keys that only the proxies hold."""

@@ -1,6 +1,8 @@
-"""Asking Barbican, OpenStack's key manager, for a secret: a token of Keystone's, the service's address, the payload.
+"""A client that fetches secrets from Barbican, OpenStack's key manager.
 
-Source: docs.openstack.org/api-ref/identity/v3 "Password authentication with scoped authorization";
+The client obtains a Keystone token, finds Barbican's endpoint, and then requests the payload of a secret.
+
+Source: docs.openstack.org/api-ref/identity/v3 "Password authentication with scoped authorization", and
 docs.openstack.org/barbican/latest/api/reference/secrets.html "GET /v1/secrets/{uuid}/payload".
 """
 
@@ -18,7 +20,7 @@ from objstore.middleware.encryption.kmip import NoKey
 from objstore.middleware.keystone.service import api_url
 from objstore.middleware.keystone.tokens import Credentials
 
-_ANSWER_BYTES = 1 << 20
+_RESPONSE_BYTES = 1 << 20
 _SECRET_BYTES = 1 << 14
 _ID = re.compile(r"[0-9A-Za-z-]{1,64}\Z")
 _SERVICE_TYPE = "key-manager"
@@ -26,7 +28,11 @@ _SERVICE_TYPE = "key-manager"
 
 @dataclass(frozen=True)
 class Barbican:
-    """endpoint: '' for what Keystone's catalog says, of a region and an interface (public, internal, admin)."""
+    """A Barbican client.
+
+    endpoint: Barbican's URL, or '' to look it up in Keystone's catalog by `region` and `interface` (public, internal or
+    admin).
+    """
 
     outgoing: Outgoing
     auth_url: str
@@ -36,36 +42,38 @@ class Barbican:
     interface: str = "public"
 
     def key(self, key_id: str) -> bytes:
-        """The payload of a secret. Raises NoKey."""
+        """Returns the payload of a secret. Raises KeyUnavailable."""
         if _ID.match(key_id) is None:
             raise NoKey(f"{key_id[:100]!r} is not an id of a secret: expected the UUID at the end of its reference")
         token, endpoint = self._session
         url = f"{endpoint}/secrets/{key_id}/payload"
         headers = [("X-Auth-Token", token), ("Accept", "application/octet-stream")]
         try:
-            answer = self.outgoing.request("GET", url, headers, limit_bytes=_SECRET_BYTES)
+            response = self.outgoing.request("GET", url, headers, limit_bytes=_SECRET_BYTES)
         except ServiceError as error:
             raise NoKey(str(error)) from None
-        if answer.status != HTTPStatus.OK:
-            raise NoKey(f"{url}: {answer.status} {_MEANINGS.get(answer.status, 'is not what was asked for')}")
-        return answer.body
+        if response.status != HTTPStatus.OK:
+            raise NoKey(f"{url}: {response.status} {_MEANINGS.get(response.status, 'is not what was asked for')}")
+        return response.body
 
     @cached_property
     def _session(self) -> tuple[str, str]:
-        """(token, address of the v1 API). Raises NoKey."""
+        """(token, URL of the v1 API). Raises KeyUnavailable."""
         url = f"{api_url(self.auth_url)}/auth/tokens"
         headers = [("Content-Type", "application/json"), ("Accept", "application/json")]
         try:
-            answer = self.outgoing.request("POST", url, headers, self.credentials.request(), limit_bytes=_ANSWER_BYTES)
+            response = self.outgoing.request(
+                "POST", url, headers, self.credentials.request(), limit_bytes=_RESPONSE_BYTES
+            )
         except ServiceError as error:
             raise NoKey(str(error)) from None
-        token = answer.headers.get("x-subject-token", "")
-        if answer.status != HTTPStatus.CREATED or not token:
-            raise NoKey(f"{url}: {answer.status} {_TOKEN_MEANINGS.get(answer.status, 'is not a token')}")
-        endpoint = (self.endpoint or self._catalogued(answer.body)).rstrip("/")
+        token = response.headers.get("x-subject-token", "")
+        if response.status != HTTPStatus.CREATED or not token:
+            raise NoKey(f"{url}: {response.status} {_TOKEN_MEANINGS.get(response.status, 'is not a token')}")
+        endpoint = (self.endpoint or self._endpoint_from_catalog(response.body)).rstrip("/")
         return token, endpoint if endpoint.endswith("/v1") else f"{endpoint}/v1"
 
-    def _catalogued(self, body: bytes) -> str:
+    def _endpoint_from_catalog(self, body: bytes) -> str:
         try:
             catalog = json.loads(body)["token"].get("catalog", [])
             found = [
@@ -73,7 +81,7 @@ class Barbican:
                 for service in catalog
                 if service["type"] == _SERVICE_TYPE
                 for endpoint in service["endpoints"]
-                if endpoint["interface"] == self.interface and self._is_here(endpoint)
+                if endpoint["interface"] == self.interface and self._is_in_region(endpoint)
             ]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             raise NoKey(f"{self.auth_url}: the catalog of services is none") from None
@@ -85,7 +93,7 @@ class Barbican:
             )
         return found[0]
 
-    def _is_here(self, endpoint: dict[str, Any]) -> bool:
+    def _is_in_region(self, endpoint: dict[str, Any]) -> bool:
         return not self.region or self.region in (endpoint.get("region_id"), endpoint.get("region"))
 
 

@@ -1,7 +1,7 @@
-"""Bodies on their way: what a client sends is encrypted as the proxy reads it, what a server sends as it goes out.
+"""Streaming encryption of request bodies as the proxy reads them, and decryption of response bodies as they are sent.
 
-A body that was spliced from socket to socket has to be looked at now. It still comes in pieces of a pipe's size, is
-decrypted in place in one buffer per request, and leaves from there: no other copy is made.
+An encrypted body cannot be spliced from socket to socket. It still arrives in pipe-sized pieces, and each piece is
+decrypted in one buffer per request and sent from there.
 """
 
 from __future__ import annotations
@@ -16,23 +16,23 @@ from objstore.http.body import RequestBody, Sink
 from objstore.middleware.encryption.crypto import KeyStream
 
 BUFFER_BYTES = 1 << 17
-"""Stays in a core's second cache, and is large beside what a call costs."""
+"""Small enough to stay in a core's L2 cache, and large enough to amortize the cost of a call."""
 
 
 class Transform(Protocol):
-    """Turns a text into one of the same length, piece by piece."""
+    """A streaming transformation that preserves the length of the data."""
 
     def update(self, data: bytes | memoryview) -> bytes: ...
 
     def apply(self, view: memoryview) -> None:
-        """Transform the bytes in place."""
+        """Transforms the bytes in place."""
 
 
 class EncryptingBody:
-    """wsgi.input of a PUT: reads the client's body, gives out the encrypted one, and knows both at the end.
+    """The wsgi.input of a PUT. It returns the client's body encrypted, and tracks the plaintext's size and MD5.
 
-    It is the UploadFooters of its request, too. seal(md5 of the plain body) gives the headers to store; it is asked for
-    a body that is not empty, because an empty one stays as it is.
+    It also serves as the request's UploadFooters. seal(MD5 of the plaintext) returns the headers to store. It is not
+    called for an empty body, which is stored unencrypted.
     """
 
     __slots__ = ("_source", "_stream", "_etag", "_seal", "_unsealed", "_md5", "size")
@@ -45,7 +45,11 @@ class EncryptingBody:
         seal: Callable[[str], Mapping[str, str]],
         unsealed: Mapping[str, str],
     ) -> None:
-        """etag: what the client says the body is, '' for nothing. unsealed: headers to store with an empty body."""
+        """Wraps `source`.
+
+        etag: The ETag that the client declared, or ''.
+        unsealed: The headers to store if the body is empty.
+        """
         self._source = source
         self._stream = stream
         self._etag = etag
@@ -56,24 +60,24 @@ class EncryptingBody:
 
     @property
     def etag(self) -> str:
-        """MD5 of what has been read so far, plain."""
+        """The MD5 of the plaintext that has been read so far."""
         return self._md5.hexdigest()
 
     def footers(self) -> Mapping[str, str]:
-        """http.environ.UploadFooters."""
+        """Implements UploadFooters. Raises WrongBody if the plaintext does not match the client's ETag."""
         etag = self.etag
         if self._etag and self._etag != etag:
             raise WrongBody(self._etag, etag)
         return self._seal(etag) if self.size else self._unsealed
 
     def read(self, size: int = -1) -> bytes:
-        return self._taken(self._source.read(size))
+        return self._encrypt(self._source.read(size))
 
     def read_some(self, size: int) -> bytes:
-        return self._taken(self._source.read_some(size))
+        return self._encrypt(self._source.read_some(size))
 
     def readline(self, limit: int = -1) -> bytes:
-        return self._taken(self._source.readline(limit))
+        return self._encrypt(self._source.readline(limit))
 
     def readinto(self, buffer: memoryview) -> int:
         count = self._source.readinto(buffer)
@@ -90,14 +94,14 @@ class EncryptingBody:
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
         self._source.continue_with(headers)
 
-    def _taken(self, data: bytes) -> bytes:
+    def _encrypt(self, data: bytes) -> bytes:
         self._md5.update(data)
         self.size += len(data)
         return self._stream.update(data)
 
 
 class DecryptingBody:
-    """A TransferBody around another body, all of which is encrypted text (or parts of one: multipart.py)."""
+    """A TransferBody that decrypts another body, which is ciphertext or ranges of ciphertext (multipart.py)."""
 
     __slots__ = ("_body", "_transform")
 
@@ -124,7 +128,7 @@ class DecryptingBody:
 
 
 class _DecryptingSink:
-    """A Sink for encrypted bytes in front of the client's."""
+    """A Sink that decrypts the bytes and passes them to the client's sink."""
 
     __slots__ = ("_sink", "_transform", "_buffer")
 
@@ -137,30 +141,30 @@ class _DecryptingSink:
         self._sink.send(self._transform.update(memoryview(data)))
 
     def sendfile(self, fd: int, offset: int, count: int) -> None:
-        buffer = self._room()
+        buffer = self._get_buffer()
         while count:
-            taken = os.preadv(fd, [buffer[: min(count, len(buffer))]], offset)
-            if not taken:
+            received = os.preadv(fd, [buffer[: min(count, len(buffer))]], offset)
+            if not received:
                 raise EOFError(f"the file ends {count} bytes early")
-            self._pass_on(buffer[:taken])
-            offset += taken
-            count -= taken
+            self._decrypt_and_send(buffer[:received])
+            offset += received
+            count -= received
 
     def splice(self, pipe_fd: int, count: int) -> None:
-        buffer = self._room()
+        buffer = self._get_buffer()
         while count:
-            # All of it stands in the pipe already (http.body.Sink), so that this never waits.
-            taken = os.readv(pipe_fd, [buffer[: min(count, len(buffer))]])
-            if not taken:
+            # All `count` bytes are already in the pipe (see Sink), so this never blocks.
+            received = os.readv(pipe_fd, [buffer[: min(count, len(buffer))]])
+            if not received:
                 raise EOFError(f"the pipe ends {count} bytes early")
-            self._pass_on(buffer[:taken])
-            count -= taken
+            self._decrypt_and_send(buffer[:received])
+            count -= received
 
-    def _pass_on(self, view: memoryview) -> None:
+    def _decrypt_and_send(self, view: memoryview) -> None:
         self._transform.apply(view)
         self._sink.send(view)
 
-    def _room(self) -> memoryview:
+    def _get_buffer(self) -> memoryview:
         if self._buffer is None:
             self._buffer = memoryview(bytearray(BUFFER_BYTES))
         return self._buffer

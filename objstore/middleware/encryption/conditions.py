@@ -1,9 +1,10 @@
-"""Conditions about an ETag that servers cannot read: they compare MACs. See doc/formats/encryption.md.
-Source: tests/vectors/wire/footers.
+"""Conditional requests for encrypted objects. Object servers cannot read the ETag, so they compare MACs instead.
 
-If-Match and If-None-Match list, beside each tag of the client's, its MAC under every key the object may have, and
-X-Backend-Etag-Is-At names the header that holds the object's own; one that is not encrypted has no such header and is
-compared by its ETag. If-Range takes a single tag: it is looked at here, once the answer has come.
+For each tag in If-Match and If-None-Match, the filter adds its MAC under every key that the object might use.
+X-Backend-Etag-Is-At names the header that holds the object's own MAC. An unencrypted object lacks that header and is
+compared by its ETag. If-Range accepts only one tag, so the filter evaluates it itself when the response arrives.
+
+See doc/formats/encryption.md. Source: tests/vectors/wire/footers.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _CONDITIONS = ("HTTP_IF_MATCH", _IF_NONE_MATCH)
 _IF_RANGE = "HTTP_IF_RANGE"
 _ETAG_IS_AT = environ_key(ETAG_IS_AT)
 HEADER_BYTES_MAX = 8192
-"""What a server takes in one header."""
+"""The maximum size of a header that a storage server accepts."""
 
 
 def is_conditional(environ: Environ) -> bool:
@@ -31,8 +32,10 @@ def is_conditional(environ: Environ) -> bool:
 
 
 def with_macs(environ: Environ, object_keys: Sequence[bytes]) -> Environ:
-    """The environ with conditions that servers can check, and without If-Range of a tag. Raises BadRequest for more
-    tags than fit into a header."""
+    """Returns the environ with conditions that object servers can evaluate, and without an If-Range that has a tag.
+
+    Raises BadRequest if the tags and their MACs do not fit in a header.
+    """
     found = dict(environ)
     is_about_etag = False
     for key in _CONDITIONS:
@@ -59,7 +62,7 @@ def with_macs(environ: Environ, object_keys: Sequence[bytes]) -> Environ:
 
 
 def range_tag(environ: Environ) -> str | None:
-    """The ETag that an object must have for Range to count, None when the client names none or a date."""
+    """Returns the ETag that the object must have for Range to apply, or None if If-Range is absent or a date."""
     value = environ.get(_IF_RANGE)
     if value is None or "HTTP_RANGE" not in environ:
         return None
@@ -71,5 +74,5 @@ def range_tag(environ: Environ) -> str | None:
 
 
 def without_range(environ: Environ) -> Environ:
-    """The question for the whole object."""
+    """Returns the request for the whole object."""
     return {key: value for key, value in environ.items() if key not in ("HTTP_RANGE", _IF_RANGE)}

@@ -1,7 +1,7 @@
-"""The cipher of encrypted objects: AES-256 in counter mode, whose text is as long as the plain one and begins anywhere.
+"""The cipher for encrypted objects: AES-256 in counter mode, which preserves length and can start at any offset.
 
-Pure but for the randomness of new keys and vectors. The rest of objstore sees bytes in and bytes out; a key stream is
-never used for two texts, because every text has a vector of its own. See doc/formats/encryption.md.
+The functions are pure, except that new keys and IVs are random. The rest of objstore only passes bytes in and out.
+Every plaintext has its own IV, so a key stream is never reused. See doc/formats/encryption.md.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import secrets
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 CIPHER = "AES_CTR_256"
-"""The one cipher there is, by the name that stands in metadata."""
+"""The name of the only supported cipher, as it is stored in metadata."""
 KEY_BYTES = 32
 IV_BYTES = 16
 _BLOCK_BYTES = 16
@@ -21,12 +21,12 @@ _COUNTERS = 1 << (8 * _BLOCK_BYTES)
 
 
 class KeyStream:
-    """What a text is combined with; the same twice gives the text back. Each call goes on where the last one ended."""
+    """A key stream, which both encrypts and decrypts. Each call continues where the previous call ended."""
 
     __slots__ = ("_context",)
 
     def __init__(self, key: bytes, iv: bytes, offset: int = 0) -> None:
-        """offset: bytes of the text that come before the first one given."""
+        """offset: The position, in the whole text, of the first byte that will be processed."""
         if len(key) != KEY_BYTES or len(iv) != IV_BYTES:
             raise ValueError(f"a key of {len(key)} and a vector of {len(iv)} bytes, where 32 and 16 are needed")
         blocks, rest = divmod(offset, _BLOCK_BYTES)
@@ -40,13 +40,13 @@ class KeyStream:
         return self._context.update(data)
 
     def apply(self, view: memoryview) -> None:
-        """Combine the bytes with the stream in place."""
-        # Not update_into(view, view): cryptography refuses buffers that overlap. The copy costs some 0.05 ms a MiB.
+        """Encrypts or decrypts the bytes in place."""
+        # cryptography rejects update_into(view, view), because the buffers overlap. The copy costs about 0.05 ms/MiB.
         view[:] = self._context.update(view)
 
 
 def crypt(key: bytes, iv: bytes, data: bytes) -> bytes:
-    """A short text, encrypted or decrypted."""
+    """Encrypts or decrypts a short value."""
     return KeyStream(key, iv).update(data)
 
 
@@ -59,5 +59,5 @@ def new_iv() -> bytes:
 
 
 def mac(key: bytes, data: bytes) -> bytes:
-    """HMAC-SHA256: makes keys of paths, and lets a server compare what it cannot read."""
+    """Returns the HMAC-SHA256, which derives keys from paths and lets a server compare values that it cannot read."""
     return hmac.digest(key, data, hashlib.sha256)

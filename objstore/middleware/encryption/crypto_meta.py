@@ -1,11 +1,11 @@
-"""Crypto metadata: what stands beside an encrypted text and says how to read it, in text.
-
-See doc/formats/encryption.md.
+"""Crypto metadata, the text that accompanies a ciphertext and describes how to decrypt it.
 
     {"body_key": {"iv": …, "key": …}, "cipher": "AES_CTR_256", "iv": …, "key_id": {"path": "/a/c/o", "v": "2"}}
 
-is sorted JSON, bytes in base64, quoted as a form field is; beside a value it follows `; swift_meta=`. Pure. What cannot
-be understood raises Undecipherable, because what it describes must then not be taken for plain text.
+The format is JSON with sorted keys and base64 for bytes, URL-encoded like a form field. When it is attached to a value,
+it follows `; swift_meta=`. Invalid metadata raises DecryptionError, so that ciphertext is never mistaken for plaintext.
+
+This module does no I/O. See doc/formats/encryption.md.
 """
 
 from __future__ import annotations
@@ -22,17 +22,19 @@ from objstore.middleware.encryption.crypto import CIPHER, IV_BYTES, KEY_BYTES, c
 _MARK = "swift_meta="
 _encoded = json.JSONEncoder(sort_keys=True).encode
 _QUOTES = {code: quote_plus(chr(code)) for code in range(128)}
-"""As quote_plus(), for text that is ASCII, which this JSON is: a PUT writes five of these."""
+"""A faster quote_plus() for ASCII text such as this JSON. A PUT encodes five such values."""
 
 
 class Undecipherable(DomainError):
-    """Something encrypted cannot be read: its metadata is broken, its cipher unknown, or its key missing or wrong.
-    The text never holds a key or a part of what is encrypted."""
+    """Data cannot be decrypted: its metadata is invalid, its cipher is unknown, or its key is missing or wrong.
+
+    The message never contains a key or any of the encrypted data.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class KeyId:
-    """Which key a text is under. path: as it stands in the metadata; how to read it depends on `version`."""
+    """The identifier of a key. `path` is as stored in the metadata, and its encoding depends on `version`."""
 
     version: str
     path: str
@@ -41,7 +43,7 @@ class KeyId:
 
 @dataclass(frozen=True, slots=True)
 class WrappedKey:
-    """The key of a body, encrypted by that of its object."""
+    """The key of a body, encrypted with the object key."""
 
     key: bytes
     iv: bytes
@@ -49,7 +51,10 @@ class WrappedKey:
 
 @dataclass(frozen=True, slots=True)
 class CryptoMeta:
-    """iv: None where no text stands beside it (the one for all user metadata). The others: where they are."""
+    """Parsed crypto metadata. Fields that the metadata lacks are None.
+
+    iv: None in the header that applies to all user metadata, which accompanies no ciphertext.
+    """
 
     iv: bytes | None = None
     key_id: KeyId | None = None
@@ -69,7 +74,7 @@ class CryptoMeta:
 
     @classmethod
     def load(cls, text: str) -> CryptoMeta:
-        """Raises Undecipherable."""
+        """Parses crypto metadata. Raises DecryptionError."""
         try:
             value = json.loads(_unquoted(text))
         except (ValueError, RecursionError):
@@ -88,19 +93,19 @@ class CryptoMeta:
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """A short text that is encrypted, with what says how."""
+    """A short encrypted value with its crypto metadata."""
 
     data: bytes
     meta: CryptoMeta
 
     @classmethod
     def of(cls, key: bytes, plain: bytes, key_id: KeyId | None = None) -> Sealed:
-        """plain, encrypted under a new vector. key_id: where nothing else says which key it was."""
+        """Encrypts `plain` with a new IV. Pass `key_id` if no other header identifies the key."""
         iv = new_iv()
         return cls(crypt(key, iv, plain), CryptoMeta(iv, key_id))
 
     def opened(self, key: bytes) -> bytes:
-        """Raises Undecipherable without a vector. A wrong key is not noticed here."""
+        """Returns the plaintext. Raises DecryptionError if there is no IV. A wrong key is not detected here."""
         if self.meta.iv is None:
             raise Undecipherable("the crypto metadata beside a value has no iv")
         return crypt(key, self.meta.iv, self.data)
@@ -110,7 +115,7 @@ class Sealed:
 
     @classmethod
     def load(cls, text: str) -> Sealed:
-        """Raises Undecipherable."""
+        """Parses a value with attached crypto metadata. Raises DecryptionError."""
         found = split(text)
         if found is None or found[1]:
             raise Undecipherable("a value has no crypto metadata beside it")
@@ -118,9 +123,10 @@ class Sealed:
 
 
 def split(text: str) -> tuple[Sealed, str] | None:
-    """(what is sealed in a text, what else stands behind it); None when it has no crypto metadata at all.
+    """Returns (encrypted value, remaining parameters), or None if the text has no crypto metadata.
 
-    'BASE64; swift_meta=META; slo_etag=x' -> (Sealed, '; slo_etag=x'). Raises Undecipherable."""
+    'BASE64; swift_meta=META; slo_etag=x' -> (EncryptedValue, '; slo_etag=x'). Raises DecryptionError.
+    """
     if _MARK not in text:
         return None
     first, *rest = text.split(";")
@@ -136,8 +142,10 @@ _USUAL = (("+", " "), ("%22", '"'), ("%3A", ":"), ("%2C", ","), ("%7B", "{"), ("
 
 
 def _unquoted(text: str) -> str:
-    """unquote_plus() at a tenth of its price for what mostly comes: a read decodes five of these, a page of a listing
-    10,000."""
+    """Equivalent to unquote_plus(), but ten times as fast on typical input.
+
+    A read decodes five such values, and a page of a listing decodes 10,000.
+    """
     found = text
     for escape, character in _USUAL:
         found = found.replace(escape, character)
@@ -164,7 +172,7 @@ def _base64(data: bytes) -> str:
 
 
 def _bytes(text: Any, size: int | None = None) -> bytes:
-    """The bytes of a base64 text. Raises Undecipherable when it is not base64, or not of that size."""
+    """Decodes base64. Raises DecryptionError if the text is not base64 or the result does not have this size."""
     try:
         data = b64decode(text, validate=True)
     except (ValueError, TypeError):

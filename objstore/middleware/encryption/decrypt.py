@@ -1,7 +1,7 @@
-"""What a stored object's headers and body say in the clear. See doc/formats/encryption.md.
+"""Decryption of a stored object's headers and body. See doc/formats/encryption.md.
 
-Nothing encrypted ever leaves as if it were plain: what cannot be read raises Undecipherable. A key that is not the one
-it was is noticed by the ETag's MAC before a byte of body is decrypted.
+Ciphertext is never returned as if it were plaintext: data that cannot be decrypted raises DecryptionError. The MAC of
+the ETag reveals a wrong key before any of the body is decrypted.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _NOT_IN_A_HEADER = re.compile(rb"[\x00-\x08\x0a-\x1f\x7f]")
 
 
 def is_encrypted(headers: list[tuple[str, str]]) -> bool:
-    """Whether an answer has anything to decrypt. Runs for every GET."""
+    """Returns whether a response has anything to decrypt. This runs for every GET."""
     return any(len(name) >= len(BODY_META) and name.lower().startswith(_PREFIXES) for name, _ in headers)
 
 
@@ -49,17 +49,17 @@ _PREFIXES = (SYSMETA_PREFIX, TRANSIENT_PREFIX)
 
 
 class Opened:
-    """The answer to a GET or HEAD in the clear: header_list, and body() for the rest. Raises Undecipherable."""
+    """The decrypted response to a GET or HEAD, available as header_list and body(). Raises DecryptionError."""
 
     def __init__(self, answer: SubResponse, keyring: Keyring, path: ClientPath) -> None:
-        """answer: one that is_encrypted()."""
-        self._answer = answer
+        """answer: A response for which is_encrypted() is true."""
+        self._response = answer
         self._headers = answer.headers
         self._keyring = keyring
         self._path = path
         self._meta: CryptoMeta | None = None
         self._key = b""
-        etag = self._open_etag()
+        etag = self._decrypt_etag()
         meta = self._user_metadata()
         self.header_list = [
             (name, _exposing(value, meta) if meta and lowered(name) == _EXPOSED else value)
@@ -72,23 +72,23 @@ class Opened:
 
     @property
     def etag(self) -> str:
-        """The ETag in the clear, without quotes."""
+        """The plaintext ETag, without quotes."""
         return next((value for name, value in self.header_list if name.lower() == "etag"), "").strip('"')
 
     def body(self) -> Iterable[bytes]:
-        """The answer's body in the clear; closing it closes the answer's."""
-        body = self._answer.body
-        if self._meta is None or self._answer.status not in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT):
+        """Returns the decrypted body. Closing it closes the underlying response."""
+        body = self._response.body
+        if self._meta is None or self._response.status not in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT):
             return body
         if isinstance(body, (tuple, list)) and not any(body):
-            return body  # A HEAD.
+            return body  # The response to a HEAD.
         transform = self._transform()
         if isinstance(body, (tuple, list)):
             return tuple(transform.update(piece) for piece in body)
         return DecryptingBody(body, transform)
 
-    def _open_etag(self) -> str | None:
-        """The plain ETag, None when the body is not encrypted. Leaves the key of the body."""
+    def _decrypt_etag(self) -> str | None:
+        """Returns the plaintext ETag, or None if the body is not encrypted. Also unwraps and stores the body key."""
         text = self._headers.get(_BODY_META)
         if text is None:
             return None
@@ -96,7 +96,7 @@ class Opened:
         if meta.key_id is None or meta.iv is None or meta.body_key is None:
             raise Undecipherable("the body's crypto metadata lacks key_id, iv or body_key")
         object_key = self._keyring.object_key(meta.key_id)
-        etag = _open_etag(object_key, self._headers.get(_ETAG, ""), self._headers.get(_ETAG_MAC))
+        etag = _decrypt_etag(object_key, self._headers.get(_ETAG, ""), self._headers.get(_ETAG_MAC))
         self._meta = meta
         self._key = crypt(object_key, meta.body_key.iv, meta.body_key.key)
         return etag
@@ -106,7 +106,7 @@ class Opened:
         return KeyStream(self._key, self._meta.iv, offset)
 
     def _transform(self) -> Transform:
-        if self._answer.status == HTTPStatus.OK:
+        if self._response.status == HTTPStatus.OK:
             return self._stream_at(0)
         boundary = boundary_of(self._headers.get("content-type", ""))
         if boundary is not None:
@@ -118,29 +118,30 @@ class Opened:
 
     def _user_metadata(self) -> list[tuple[str, str]]:
         start = len(TRANSIENT_PREFIX) + 1
-        sealed = [
+        encrypted = [
             (f"{_META}{name[start:]}", value)
-            for name, value in self._answer.header_list
+            for name, value in self._response.header_list
             if len(name) > start and name[:start].lower() == f"{TRANSIENT_PREFIX}-"
         ]
-        if not sealed:
+        if not encrypted:
             return []
         text = self._headers.get(TRANSIENT_PREFIX)
         key_id = CryptoMeta.load(text).key_id if text is not None else None
         if key_id is None:
             raise Undecipherable("encrypted user metadata does not say under which key")
         key = self._keyring.object_key(key_id)
-        return [(name, _opened_value(key, value)) for name, value in sealed]
+        return [(name, _decrypt_value(key, value)) for name, value in encrypted]
 
     def _checksum(self) -> list[tuple[str, str]]:
         text = self._headers.get(SEALED_CHECKSUM.lower())
         if text is None:
             return []
         assert self._meta is not None and self._meta.key_id is not None
-        return [(CHECKSUM, _opened_value(self._keyring.object_key(self._meta.key_id), text))]
+        return [(CHECKSUM, _decrypt_value(self._keyring.object_key(self._meta.key_id), text))]
 
     def _listing_etag(self) -> list[tuple[str, str]]:
-        """The ETag for listings, which filters that copy an object take along. Whoever only reads does without."""
+        """Returns the listing ETag header, which filters need to copy an object. It is omitted if it cannot be
+        decrypted."""
         text = self._headers.get(_OVERRIDE)
         if text is None:
             return []
@@ -150,37 +151,43 @@ class Opened:
 
 
 def open_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
-    """The etag column of a row, or what an object says for it, in the clear; what is not encrypted as it is. path: of
-    something in the container. A WSGI string. Raises Undecipherable."""
+    """Decrypts the etag column of a listing row, or the object header that overrides it, to a WSGI string.
+
+    An unencrypted value is returned unchanged. `path` is any path in the container. Raises DecryptionError.
+    """
     found = split(text)
     if found is None:
         return text
-    sealed, others = found
-    if sealed.meta.key_id is None:
+    encrypted, others = found
+    if encrypted.meta.key_id is None:
         raise Undecipherable("an ETag of a listing does not say under which key it is")
     assert path.account is not None and path.container is not None
-    key = keyring.container_key(sealed.meta.key_id, path.account, path.container)
-    plain = sealed.opened(key)
-    # There is no MAC: what begins with no MD5 was not opened by its key.
-    if _MD5.match(plain[:32].decode("latin-1")) is None or plain[32:33] not in (b"", b";") or _breaks_out(plain):
+    key = keyring.container_key(encrypted.meta.key_id, path.account, path.container)
+    plain = encrypted.opened(key)
+    # This value has no MAC. If the result does not start with an MD5, the key was wrong.
+    if (
+        _MD5.match(plain[:32].decode("latin-1")) is None
+        or plain[32:33] not in (b"", b";")
+        or _has_control_characters(plain)
+    ):
         raise Undecipherable("an ETag of a listing is none after decryption: its root secret is not what it was")
     return plain.decode("latin-1") + others
 
 
-def _open_etag(object_key: bytes, text: str, mac: str | None) -> str:
+def _decrypt_etag(object_key: bytes, text: str, mac: str | None) -> str:
     etag = Sealed.load(text).opened(object_key).decode("latin-1")
     if mac is not None:
-        is_right = hmac.compare_digest(etag_mac(object_key, etag), mac)
+        is_valid = hmac.compare_digest(etag_mac(object_key, etag), mac)
     else:
-        is_right = _MD5.match(etag) is not None
-    if not is_right:
+        is_valid = _MD5.match(etag) is not None
+    if not is_valid:
         raise Undecipherable("the ETag is another after decryption: its root secret is not what it was")
     return etag
 
 
-def _opened_value(key: bytes, text: str) -> str:
+def _decrypt_value(key: bytes, text: str) -> str:
     plain = Sealed.load(text).opened(key)
-    if _breaks_out(plain):
+    if _has_control_characters(plain):
         raise Undecipherable(
             "user metadata holds control characters after decryption: its root secret is not what it was"
         )
@@ -188,12 +195,12 @@ def _opened_value(key: bytes, text: str) -> str:
 
 
 def _exposing(value: str, meta: list[tuple[str, str]]) -> str:
-    """Access-Control-Expose-Headers with user metadata, which the proxy did not see when it wrote that."""
+    """Adds the user metadata names to Access-Control-Expose-Headers. The proxy could not see them when it set that."""
     return ", ".join([value, *(lowered(name) for name, _ in meta)])
 
 
-def _breaks_out(plain: bytes) -> bool:
-    """A value under a wrong key is noise, and noise with a line break would be a header of its own."""
+def _has_control_characters(plain: bytes) -> bool:
+    """Returns whether a value has control characters. A wrong key yields random bytes, which could inject a header."""
     return _NOT_IN_A_HEADER.search(plain) is not None
 
 

@@ -1,13 +1,14 @@
-"""What a PUT or POST stores in place of what the client sent. See doc/formats/encryption.md.
+"""Encryption of the data in a PUT or POST. See doc/formats/encryption.md.
+
+    body            encrypted with its own random key, which is wrapped with the object key and stored in metadata
+    ETag            that of the ciphertext; the plaintext ETag is stored encrypted, with a MAC for conditions
+    listing ETag    encrypted with the container key, so that a listing needs one key for all its rows
+    user metadata   each value is encrypted with the object key; names are not encrypted
+
+The size, the content type, system metadata and an empty body are not encrypted. Values that are only known at the end
+of the body are passed to the proxy as UploadFooters.
+
 Source: tests/vectors/wire/footers.
-
-    body           under a random key of its own, which stands wrapped by the object's key in its metadata
-    ETag           that of the encrypted bytes; the plain one encrypted, and its MAC, by which conditions are checked
-    listing's ETag encrypted under the container's key, so that a listing needs one key for all its rows
-    user metadata  value by value, under the object's key; names stay
-
-Size, content type, system metadata and an empty body are not encrypted. What is known at the end of the body goes to
-the proxy as UploadFooters.
 """
 
 from __future__ import annotations
@@ -40,11 +41,13 @@ from objstore.middleware.encryption.keyring import Keys
 
 
 def encrypted_metadata(environ: Environ, keys: Keys, limits: Limits) -> Environ:
-    """The environ of a PUT or POST with its user metadata encrypted; the given one is left as it is.
+    """Returns a copy of the environ of a PUT or POST, with its user metadata encrypted.
 
-    Limits are about what the client sends, and behind this filter nobody can see that any more: raises BadRequest."""
+    Metadata limits apply to the plaintext, which is not visible after this filter, so they are checked here. Raises
+    BadRequest.
+    """
     check_metadata(Request(environ).headers(), "object", limits, environ.get(META_VALUE_LENGTH))
-    environ.setdefault(FINISH, [])  # So that both have one list, and the server sees it.
+    environ.setdefault(FINISH, [])  # Both environs must share one list, so that the server sees it.
     found: Environ = {}
     has_meta = False
     for key, value in environ.items():
@@ -60,7 +63,8 @@ def encrypted_metadata(environ: Environ, keys: Keys, limits: Limits) -> Environ:
 
 
 def encrypt_body(environ: Environ, keys: Keys) -> EncryptingBody | None:
-    """Have an environ (of encrypted_metadata) give its body encrypted; None when it says that there is none."""
+    """Makes an environ from encrypted_metadata() supply its body encrypted. Returns None if the body is declared
+    empty."""
     if environ.get("CONTENT_LENGTH") == "0" and "HTTP_TRANSFER_ENCODING" not in environ:
         return None
     key, iv = new_key(), new_iv()
@@ -70,11 +74,11 @@ def encrypt_body(environ: Environ, keys: Keys) -> EncryptingBody | None:
 
     def seal(etag: str) -> Mapping[str, str]:
         found = dict(others.footers()) if others is not None else {}
-        said = found.pop(CHECKSUM, checksum)
-        if said:
-            found[SEALED_CHECKSUM] = Sealed.of(keys.object, said.encode("latin-1")).dump()
+        declared = found.pop(CHECKSUM, checksum)
+        if declared:
+            found[SEALED_CHECKSUM] = Sealed.of(keys.object, declared.encode("latin-1")).dump()
         row_etag = completed(found.pop(OVERRIDE_ETAG, override or etag), etag)
-        return found | _sealed(keys, key, iv, etag, row_etag)
+        return found | _body_headers(keys, key, iv, etag, row_etag)
 
     unsealed = {name: value for name, value in ((OVERRIDE_ETAG, override), (CHECKSUM, checksum)) if value is not None}
     body = EncryptingBody(
@@ -89,8 +93,8 @@ def encrypt_body(environ: Environ, keys: Keys) -> EncryptingBody | None:
     return body
 
 
-def _sealed(keys: Keys, body_key: bytes, iv: bytes, etag: str, listing_etag: str) -> dict[str, str]:
-    """Headers of an encrypted body. etag: MD5 of the plain one; listing_etag: a WSGI string."""
+def _body_headers(keys: Keys, body_key: bytes, iv: bytes, etag: str, listing_etag: str) -> dict[str, str]:
+    """Returns the headers of an encrypted body. `etag` is the plaintext's MD5, and `listing_etag` is a WSGI string."""
     wrap_iv = new_iv()
     wrapped = WrappedKey(crypt(keys.object, wrap_iv, body_key), wrap_iv)
     return {
@@ -102,5 +106,5 @@ def _sealed(keys: Keys, body_key: bytes, iv: bytes, etag: str, listing_etag: str
 
 
 def etag_mac(object_key: bytes, etag: str) -> str:
-    """What servers compare with where a client says an ETag. etag: plain, a WSGI string."""
+    """Returns the MAC that object servers compare in place of a plaintext ETag. `etag` is a WSGI string."""
     return b64encode(mac(object_key, etag.encode("latin-1"))).decode()

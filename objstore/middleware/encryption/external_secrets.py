@@ -1,10 +1,11 @@
-"""Root secrets that an external key manager has: which keys a section names, and the ring that is made of them.
+"""Root secrets in an external key manager: the options that name them, and the keyring that is built from them.
 
-    key_id = …              the key without an id of its own
-    key_id_2026 = …         the key of the id 2026
+    key_id = …              the root secret without an id
+    key_id_2026 = …         the root secret with the id 2026
     active_root_secret_id = 2026
 
-The keys are fetched once, when a worker starts: requests never wait for a key manager, and go on when it is away.
+The keys are fetched once, when a worker starts. Requests never wait for the key manager, and are not affected if it is
+unavailable.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ KEY_ID = "key_id"
 
 @dataclass(frozen=True)
 class ExternalSecretSettings(RootSecretSettings):
-    """The settings of every keymaster that asks a key manager. Further keys are key_id_<id>."""
+    """The settings of every keymaster that uses a key manager. Additional keys are set as key_id_<id>."""
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (f"{KEY_ID}_",)
 
@@ -38,10 +39,12 @@ class ExternalSecretSettings(RootSecretSettings):
 def fetched_keyring(
     settings: ExternalSecretSettings, file: str, section: str, fetch: Callable[[str], bytes]
 ) -> Keyring:
-    """The keyring of a section's keys, asked of the key manager now.
+    """Fetches the keys that a section names and returns their keyring.
 
-    file, section: where the settings stand, for errors. fetch(id in the key manager): the key; raises NoKey. Raises
-    ConfigError for a key that cannot be had or is too short, and where no key would be written with.
+    file, section: The location of the settings, for error messages.
+    fetch: Returns a key by its id in the key manager, or raises KeyUnavailable.
+
+    Raises ConfigError if a key cannot be fetched or is too short, or if there is no active key.
     """
     active_id = settings.active_root_secret_id or None
     ids = secret_ids({KEY_ID: settings.key_id, **settings.extra}, KEY_ID)

@@ -1,8 +1,9 @@
-"""encryption: objects are encrypted as they are stored, and decrypted as they are read.
+"""The encryption filter, which encrypts objects when they are stored and decrypts them when they are read.
 
-It stands innermost, behind a keymaster, which leaves the keys in the environ: every other filter sees plain text. What
-is under a key that is not there is answered with 500 and a line in the log, never with what is stored. With
-disable_encryption nothing more is encrypted; what is already there can still be read.
+It is the innermost filter, so all other filters see plaintext. A keymaster precedes it and puts the keys in the
+environ. If the key of an object is missing, the filter logs an error and returns 500, and never the stored ciphertext.
+
+With disable_encryption, new data is stored unencrypted, and existing encrypted objects remain readable.
 """
 
 from __future__ import annotations
@@ -86,50 +87,50 @@ class Encryption:
             return _refusal(error)(environ, start_response)
         body = encrypt_body(inner, keys) if environ["REQUEST_METHOD"] == "PUT" else None
         start = start_response if body is None else _with_plain_etag(start_response, body)
-        answer: Iterable[bytes] = self._app(inner, start)
+        response: Iterable[bytes] = self._app(inner, start)
         if "CONTENT_TYPE" in inner:
-            # As the proxy has completed it: whoever made this request may make another one of it.
+            # Copy back the type that the proxy completed, because the caller may build another request from this one.
             environ["CONTENT_TYPE"] = inner["CONTENT_TYPE"]
-        return answer
+        return response
 
     # Reading
 
     def _read(
         self, environ: Environ, start_response: StartResponse, keyring: Keyring, path: ClientPath
     ) -> Iterable[bytes]:
-        asked = environ
+        request = environ
         if is_conditional(environ):
             try:
-                asked = with_macs(environ, list(keyring.object_keys(path)))
+                request = with_macs(environ, list(keyring.object_keys(path)))
             except BadRequest as error:
                 return _refusal(error)(environ, start_response)
-        answer = call(self._app, asked)
+        response = call(self._app, request)
         try:
-            headers, body = self._opened(answer, keyring, path)
+            headers, body = self._decrypt(response, keyring, path)
             tag = range_tag(environ)
-            if tag is not None and answer.status in _IN_PART and tag != _etag_of(headers):
-                # It is not the object that the client has a part of: it gets all of it.
-                answer.close()
-                answer = call(self._app, without_range(asked))
-                headers, body = self._opened(answer, keyring, path)
+            if tag is not None and response.status in _IN_PART and tag != _etag_of(headers):
+                # If-Range does not match, so the client gets the whole object.
+                response.close()
+                response = call(self._app, without_range(request))
+                headers, body = self._decrypt(response, keyring, path)
         except Undecipherable as error:
-            answer.close()
+            response.close()
             _log.error("path=%r: encrypted, and cannot be read: %s", environ["PATH_INFO"], error)
             return page(HTTPStatus.INTERNAL_SERVER_ERROR, _WHY)(environ, start_response)
         except BaseException:
-            answer.close()
+            response.close()
             raise
-        start_response(answer.status_line, headers)
+        start_response(response.status_line, headers)
         return body
 
-    def _opened(
-        self, answer: SubResponse, keyring: Keyring, path: ClientPath
+    def _decrypt(
+        self, response: SubResponse, keyring: Keyring, path: ClientPath
     ) -> tuple[list[tuple[str, str]], Iterable[bytes]]:
-        """(headers, body) in the clear. Raises Undecipherable."""
-        if not is_encrypted(answer.header_list):
-            return answer.header_list, answer.body
-        opened = Opened(answer, keyring, path)
-        return opened.header_list, opened.body()
+        """Returns the decrypted (headers, body). Raises DecryptionError."""
+        if not is_encrypted(response.header_list):
+            return response.header_list, response.body
+        decrypted = Opened(response, keyring, path)
+        return decrypted.header_list, decrypted.body()
 
 
 def _etag_of(headers: list[tuple[str, str]]) -> str:
@@ -137,7 +138,7 @@ def _etag_of(headers: list[tuple[str, str]]) -> str:
 
 
 def _with_plain_etag(start_response: StartResponse, body: EncryptingBody) -> StartResponse:
-    """The answer to a PUT, with the ETag of what the client sent."""
+    """Wraps start_response so that the response to a PUT has the ETag of the plaintext."""
 
     def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
         headers = [(name, body.etag if name.lower() == "etag" else value) for name, value in headers]

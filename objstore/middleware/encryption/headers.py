@@ -1,4 +1,4 @@
-"""Names of the headers that encryption owns, and how they appear in an environ and on their way back."""
+"""The names of the headers that encryption uses, in their request (environ) and response forms."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ BODY_META = "X-Object-Sysmeta-Crypto-Body-Meta"
 ETAG = "X-Object-Sysmeta-Crypto-Etag"
 ETAG_MAC = "X-Object-Sysmeta-Crypto-Etag-Mac"
 OVERRIDE_ETAG = title(ROW_ETAG)
-"""The ETag for the container's listing. Others set it, too: what they say is encrypted as it is."""
+"""The ETag for the container listing. Other filters set it too, and their value is encrypted as it is."""
 CHECKSUM = title(BODY_CHECKSUM)
 SEALED_CHECKSUM = "X-Object-Sysmeta-Crypto-Checksum"
-"""Stands in its place: a checksum of the plain body tells what the body is."""
+"""Replaces CHECKSUM, because a checksum of the plaintext could identify the content."""
 USER_META = "X-Object-Transient-Sysmeta-Crypto-Meta"
-"""Says which key all values of user metadata are under; each of them follows this name and a hyphen."""
+"""Identifies the key of all user metadata. Each value is stored under this name, a hyphen and its own name."""
 
 SYSMETA_PREFIX = "x-object-sysmeta-crypto-"
 TRANSIENT_PREFIX = USER_META.lower()
@@ -25,4 +25,4 @@ OVERRIDE_ETAG_KEY = environ_key(OVERRIDE_ETAG)
 USER_META_KEY = environ_key(USER_META)
 META_KEY = environ_key(META_PREFIX)
 OWN_KEYS = (environ_key(SYSMETA_PREFIX), USER_META_KEY)
-"""Whatever begins so in a request is not a client's to say."""
+"""Request keys with these prefixes are reserved for this filter."""

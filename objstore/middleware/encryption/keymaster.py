@@ -1,7 +1,8 @@
-"""keymaster: has the root secrets from a file of this machine, and leaves the keys to the encryption behind it.
+"""The keymaster filter, which reads root secrets from a local file and provides the keys to the encryption filter.
 
-Whoever has a root secret can read every object that was written under it; without it nobody can, ever again. Secrets
-are added and one is made active; none is removed while an object under it may be left (doc/operations/encryption.md).
+A root secret gives access to every object that was written under it, and without the secret those objects are lost
+permanently. To rotate, add a secret and make it active. Never remove a secret while an object may still use it
+(doc/operations/encryption.md).
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ SECTION = "keymaster"
 
 @dataclass(frozen=True)
 class KeymasterSettings(RootSecretSettings):
-    """Further secrets are encryption_root_secret_<id>."""
+    """Additional root secrets are set as encryption_root_secret_<id>."""
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (f"{SECRET}_",)
 
@@ -35,7 +36,7 @@ class KeymasterSettings(RootSecretSettings):
 
 
 class Keymaster:
-    """Every keymaster, once it has its secrets."""
+    """The filter that all keymasters use once they have loaded their secrets."""
 
     def __init__(self, app: WSGIApp, keyring: Keyring) -> None:
         self._app = app
@@ -47,7 +48,7 @@ class Keymaster:
 
 
 def keyring_of(settings: KeymasterSettings, file: str) -> Keyring:
-    """file: where they stand. Raises ConfigError."""
+    """Returns the keyring of the settings. `file` names their file in errors. Raises ConfigError."""
     values = {SECRET: settings.encryption_root_secret, **settings.extra}
     texts = secret_ids(values, SECRET)
     active_id = settings.active_root_secret_id or None

@@ -1,12 +1,13 @@
-"""Keys: made of root secrets and the paths of what they are for, so that nobody has to store them.
+"""The derivation of keys from root secrets and paths, so that no keys have to be stored.
 
-    key of an object     HMAC-SHA256(root secret, "/account/container/object")
-    key of a container   HMAC-SHA256(root secret, "/account/container"), for the ETags in its listing
+    object key       HMAC-SHA256(root secret, "/account/container/object")
+    container key    HMAC-SHA256(root secret, "/account/container"), for the ETags in its listing
 
-A key id in an object's metadata says which secret, and which path. Its version says how the path is written: 1 and 2 as
-a WSGI string (UTF-8 bytes as code points), 3 as text; what is hashed is UTF-8 in any case. Version 1 had a fault that
-its readers have to share: of an object whose name begins with a slash it took the name alone.
-See doc/formats/encryption.md.
+The key id in an object's metadata names the secret and the path. Its version determines how the path is written: as a
+WSGI string (UTF-8 bytes as code points) in versions 1 and 2, and as text in version 3. The HMAC input is always UTF-8.
+
+Version 1 has a bug that readers must reproduce: if the object name starts with a slash, only that name is used as the
+path. See doc/formats/encryption.md.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from objstore.middleware.encryption.crypto_meta import KeyId, Undecipherable
 
 VERSIONS = ("1", "2", "3")
 WRITTEN_VERSION = "2"
-"""What Swift writes by default, and every version of it reads."""
+"""The version that Swift writes by default, and that every Swift release reads."""
 
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The keys for one object that is written."""
+    """The keys for an object that is being written."""
 
     object: bytes
     container: bytes
@@ -33,28 +34,28 @@ class Keys:
 
 
 class Keyring:
-    """secrets: by id, None for the one without. Never shown: neither repr() nor an error tells one."""
+    """The root secrets by id. The secret without an id has the key None. Neither repr() nor errors reveal a secret."""
 
     __slots__ = ("_secrets", "_active_id", "_version")
 
     def __init__(
         self, secrets: Mapping[str | None, bytes], active_id: str | None = None, version: str = WRITTEN_VERSION
     ) -> None:
-        """active_id: of the secret that new objects are encrypted under. Raises KeyError when there is none of it."""
+        """active_id: The id of the secret that encrypts new objects. Raises KeyError if there is no such secret."""
         if version not in VERSIONS:
             raise ValueError(f"no version {version!r} of key ids")
         if active_id not in secrets:
-            raise KeyError(active_id)  # Here, and not at the first PUT.
+            raise KeyError(active_id)  # Fail now instead of at the first PUT.
         self._secrets = dict(secrets)
         self._active_id = active_id
         self._version = version
 
     def for_writing(self, path: ClientPath) -> Keys:
-        """path: of an object."""
+        """Returns the keys for writing the object at `path`."""
         account, container, obj = _names(path)
         secret = self._secrets[self._active_id]
         full = f"/{account}/{container}/{obj}"
-        # The fault of version 1 is read, never written.
+        # The bug of version 1 is reproduced for reads, but never for writes.
         version = "2" if self._version == "1" and obj.startswith("/") else self._version
         return Keys(
             mac(secret, full.encode()),
@@ -63,15 +64,15 @@ class Keyring:
         )
 
     def object_key(self, key_id: KeyId) -> bytes:
-        """Raises Undecipherable for a secret or a version that is not known."""
+        """Returns the object key for a key id. Raises DecryptionError if the secret or the version is unknown."""
         return mac(self._secret(key_id), _path_bytes(key_id))
 
     def container_key(self, key_id: KeyId, account: str, container: str) -> bytes:
-        """Of the container in which something stands; key_id: says under which secret. Raises Undecipherable."""
+        """Returns the key of a container under the secret that `key_id` names. Raises DecryptionError."""
         return mac(self._secret(key_id), f"/{account}/{container}".encode())
 
     def object_keys(self, path: ClientPath) -> Iterable[bytes]:
-        """Every key that an object of this name may be under, whichever secret was active when it was written."""
+        """Returns every key that an object of this name might use, whichever secret was active when it was written."""
         account, container, obj = _names(path)
         names = [f"/{account}/{container}/{obj}"]
         if obj.startswith("/"):
@@ -89,10 +90,10 @@ class Keyring:
 
 
 def _path_bytes(key_id: KeyId) -> bytes:
-    """The path, as bytes, that the key of an object was made of."""
+    """Returns the path from which an object key was derived, as bytes."""
     path = key_id.path
     if key_id.version != "3" and not path.isascii():
-        # Version 1 wrote text where it ran on Python 2, and bytes that are UTF-8 are hardly ever anything else.
+        # On Python 2, version 1 wrote the path as text. A path that forms valid UTF-8 is almost surely a WSGI string.
         try:
             data = path.encode("latin-1")
             data.decode()

@@ -1,7 +1,9 @@
-"""Asking a key manager for a key by KMIP 1.2: one Get over TLS, which is all a proxy needs at its start.
+"""A minimal KMIP 1.2 client. It sends one Get over TLS, which is all that a proxy needs at startup.
 
-A client of our own, because the library there is for Python checks no server's name: whoever has any certificate of the
-same authority could hand out keys. Source: OASIS KMIP 1.4, sections 4.11 (Get), 6 (messages), 9.1.3 (tags).
+The existing Python library is not used because it does not verify the server's host name, so any holder of a
+certificate from the same authority could supply keys.
+
+Source: OASIS KMIP 1.4, sections 4.11 (Get), 6 (messages) and 9.1.3 (tags).
 """
 
 from __future__ import annotations
@@ -45,12 +47,12 @@ _RAW = 1
 
 
 class NoKey(DomainError):
-    """A key manager gave no key. The text names it and the key's id, never a password or a key."""
+    """A key manager did not return a key. The message names the server and the key id, but never a password or key."""
 
 
 @dataclass(frozen=True, slots=True)
 class KmipServer:
-    """username and password are for servers that ask for them beside the certificate."""
+    """A KMIP server. `username` and `password` are for servers that require them in addition to the certificate."""
 
     host: str
     port: int
@@ -60,11 +62,11 @@ class KmipServer:
     timeout_s: float = 30.0
 
     def key(self, key_id: str) -> bytes:
-        """The material of a symmetric key. Raises NoKey."""
+        """Returns the material of a symmetric key. Raises KeyUnavailable."""
         where = f"{self.host}:{self.port}: key {key_id[:100]!r}"
         try:
             with green.deadline(self.timeout_s):
-                return _key_of(self._ask(self._get(key_id)))
+                return _key_of(self._request(self._get(key_id)))
         except TimedOut:
             raise NoKey(f"{where}: no answer within {self.timeout_s:g} s") from None
         except (PeerError, NotTtlv, OSError, ValueError) as error:
@@ -81,21 +83,24 @@ class KmipServer:
         item = structure(_BATCH_ITEM, enumeration(_OPERATION, _GET), payload)
         return structure(_REQUEST, structure(_REQUEST_HEADER, *header), item)
 
-    def _ask(self, message: bytes) -> Item:
-        """Raises PeerError, NotTtlv, OSError, TimedOut, ValueError for files that are no certificate."""
+    def _request(self, message: bytes) -> Item:
+        """Sends a request and returns the parsed response.
+
+        Raises PeerError, InvalidTtlv, OSError or TimedOut, or ValueError if a certificate file is invalid.
+        """
         stream = Route(self.trust.context()).dial(self.host, self.port, self.timeout_s)
         try:
             stream.send(message, self.timeout_s)
-            head = _received(stream, HEAD_BYTES, self.timeout_s)
+            head = _receive(stream, HEAD_BYTES, self.timeout_s)
             size = whole_size(head)
             if size > MESSAGE_BYTES_MAX:
                 raise NotTtlv(f"an answer of {size} bytes, where no key needs more than {MESSAGE_BYTES_MAX}")
-            return parse(head + _received(stream, size - HEAD_BYTES, self.timeout_s))
+            return parse(head + _receive(stream, size - HEAD_BYTES, self.timeout_s))
         finally:
             stream.close()
 
 
-def _received(stream: PeerStream, size: int, timeout_s: float) -> bytes:
+def _receive(stream: PeerStream, size: int, timeout_s: float) -> bytes:
     data = b""
     while len(data) < size:
         piece = stream.recv(size - len(data), timeout_s)
@@ -106,14 +111,14 @@ def _received(stream: PeerStream, size: int, timeout_s: float) -> bytes:
 
 
 def _key_of(response: Item) -> bytes:
-    """Raises NotTtlv."""
+    """Returns the key material in a response. Raises InvalidTtlv."""
     item = response.find(_BATCH_ITEM) if response.tag == _RESPONSE else None
     status = item.find(_RESULT_STATUS) if item is not None else None
     if item is None or status is None:
         raise NotTtlv("the answer is not a response message of one item")
     if status.number() != _SUCCESS:
-        said = item.find(_RESULT_MESSAGE)
-        raise NotTtlv(f"refused: {said.text()[:200] if said is not None else 'without a reason'!r}")
+        message = item.find(_RESULT_MESSAGE)
+        raise NotTtlv(f"refused: {message.text()[:200] if message is not None else 'without a reason'!r}")
     block = item.find(_RESPONSE_PAYLOAD, _SYMMETRIC_KEY, _KEY_BLOCK)
     if block is None:
         raise NotTtlv("what has that id is not a symmetric key")

@@ -1,4 +1,4 @@
-"""kmip_keymaster: has its root secrets from a key manager that speaks KMIP, such as a hardware security module."""
+"""The kmip_keymaster filter, which fetches root secrets from a KMIP key manager such as a hardware security module."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SECTION = "kmip_keymaster"
 
 @dataclass(frozen=True)
 class KmipSettings(ExternalSecretSettings):
-    """Further keys are key_id_<id>. They are fetched when a worker starts."""
+    """Additional keys are set as key_id_<id>. All keys are fetched when a worker starts."""
 
     host: str = setting("", text, "The key manager: a name that its certificate has, or an address.")
     port: int = setting("5696", number(1, 65535), "The key manager's port.")

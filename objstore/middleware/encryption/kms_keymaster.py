@@ -1,4 +1,4 @@
-"""kms_keymaster: has its root secrets from Barbican, OpenStack's key manager, as a user that Keystone knows."""
+"""The kms_keymaster filter, which fetches root secrets from Barbican, OpenStack's key manager, as a Keystone user."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SECTION = "kms_keymaster"
 
 @dataclass(frozen=True)
 class KmsSettings(KeystoneUserSettings, ExternalSecretSettings):
-    """Further secrets are key_id_<id>. They are fetched when a worker starts."""
+    """Additional secrets are set as key_id_<id>. All secrets are fetched when a worker starts."""
 
     auth_endpoint: str = setting("", text, "Keystone's address, such as https://keystone.example:5000/v3.")
     barbican_endpoint: str = setting("", text, "Barbican's address; empty: what Keystone's catalog says.")

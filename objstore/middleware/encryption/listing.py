@@ -1,4 +1,4 @@
-"""Rows of a container's listing: their ETags in the clear.
+"""Decryption of the ETags in a container listing.
 
 See doc/formats/databases.md and doc/formats/encryption.md.
 """
@@ -16,13 +16,13 @@ from objstore.runtime import green
 
 MARK = b"swift_meta="
 UNKNOWN = "unknown"
-"""In place of an ETag that cannot be read: the object is listed all the same, and nothing has that ETag."""
+"""Replaces an ETag that cannot be decrypted. The object is still listed, and no object has this ETag."""
 _ROWS_AT_A_TIME = 200
 _log = logging.getLogger("objstore.encryption")
 
 
 class RowOpener:
-    """Called with each row of one listing. path: of the container."""
+    """A callable that decrypts each row of one listing. `path` is the container's path."""
 
     def __init__(self, keyring: Keyring, path: ClientPath) -> None:
         self._keyring = keyring
@@ -36,7 +36,7 @@ class RowOpener:
             return
         self._count += 1
         if self._count % _ROWS_AT_A_TIME == 0:
-            green.sleep(0)  # A page of 10,000 rows takes long enough to be felt by other requests.
+            green.sleep(0)  # Decrypting a page of 10,000 rows would noticeably delay other requests.
         try:
             row["hash"] = open_listing_etag(self._keyring, self._path, text)
         except Undecipherable as error:

@@ -1,9 +1,11 @@
-"""Several ranges of an encrypted object: multipart/byteranges whose parts are decrypted, and whose framing stays.
+"""Decryption of multipart/byteranges responses. The parts are decrypted, and the framing is left unchanged.
 
     --boundary CRLF Content-Type: … CRLF Content-Range: bytes 5-9/100 CRLF CRLF  five bytes  CRLF --boundary …
 
-The text keeps its length, so the frame that the object server has made is right for the plain parts, too. Pure: bytes
-in, bytes out, cut anywhere. Source: RFC 9110, section 14.6.
+The cipher preserves length, so the object server's framing is also correct for the plaintext. The input may be split at
+any position. This module does no I/O.
+
+Source: RFC 9110, section 14.6.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ _END_OF_HEAD = b"\r\n\r\n"
 
 
 def boundary_of(content_type: str) -> str | None:
-    """The boundary of a multipart/byteranges content type; None for any other type."""
+    """Returns the boundary of a multipart/byteranges content type, or None for any other type."""
     if not content_type.lower().startswith("multipart/byteranges"):
         return None
     found = _BOUNDARY.search(content_type)
@@ -29,7 +31,7 @@ def boundary_of(content_type: str) -> str | None:
 
 
 class MultipartStream:
-    """A Transform. stream_at(offset): the key stream of the object from a byte of it on."""
+    """A Transform for a multipart body. stream_at(offset) returns the object's key stream, starting at that offset."""
 
     __slots__ = ("_delimiter", "_stream_at", "_stream", "_left", "_head")
 
@@ -46,7 +48,7 @@ class MultipartStream:
         return bytes(copy)
 
     def apply(self, view: memoryview) -> None:
-        """Raises Undecipherable for what is no such body: it must not go out half understood."""
+        """Decrypts in place. Raises DecryptionError for invalid framing, so that a misparsed body is never sent."""
         while len(view):
             if self._left:
                 assert self._stream is not None
@@ -58,7 +60,7 @@ class MultipartStream:
                 view = self._read_head(view)
 
     def _read_head(self, view: memoryview) -> memoryview:
-        """Take a part's head, or as much of it as is there; the rest of the view."""
+        """Consumes as much of a part's headers as is available, and returns the rest of the view."""
         known = len(self._head)
         self._head += view[:HEAD_BYTES_MAX]
         end = self._head.find(_END_OF_HEAD, max(0, known - len(_END_OF_HEAD) + 1))

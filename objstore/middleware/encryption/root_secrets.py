@@ -1,11 +1,12 @@
-"""Root secrets as an operator writes them: base64 of 32 bytes or more, one without an id and any number with one.
+"""The configuration of root secrets. Each secret is the base64 encoding of at least 32 bytes.
 
     encryption_root_secret = …
     encryption_root_secret_2026 = …
     active_root_secret_id = 2026
 
-They may stand in a file of their own (keymaster_config_path), which must not be readable by everybody. Problems are
-reported without a value. See doc/formats/encryption.md.
+One secret may have no id, and any number may have an id. The secrets can be kept in a separate file
+(keymaster_config_path), which must not be world-readable. Error messages never include a secret. See
+doc/formats/encryption.md.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _GROUP_WRITES_OR_OTHERS = stat.S_IWGRP | stat.S_IRWXO
 
 @dataclass(frozen=True)
 class RootSecretSettings(Settings):
-    """The settings of every keymaster."""
+    """The settings that all keymasters share."""
 
     active_root_secret_id: str = setting(
         "", text, "The id of the secret that new objects are encrypted under; empty: the one without an id."
@@ -54,8 +55,10 @@ S = TypeVar("S", bound=RootSecretSettings)
 def keymaster_settings(
     settings_class: type[S], section: str, global_conf: Mapping[str, str], local_conf: Mapping[str, str]
 ) -> tuple[S, str]:
-    """A keymaster's settings, of the filter's section or of [section] of the file it names, and that file. Raises
-    ConfigError."""
+    """Returns a keymaster's settings and the name of the file that they came from. Raises ConfigError.
+
+    The settings come from the filter's own section, or from [section] of the file that keymaster_config_path names.
+    """
     settings = settings_for(settings_class, global_conf, local_conf)
     path = settings.keymaster_config_path
     file = global_conf.get("__file__") or "configuration"
@@ -77,7 +80,7 @@ def keymaster_settings(
 
 
 def _check_mode(path: Path) -> None:
-    """Raises ConfigError: whoever reads this file reads every object."""
+    """Raises ConfigError if the file's permissions are too open. Any user who can read it can decrypt every object."""
     try:
         mode = path.stat().st_mode
     except OSError as error:
@@ -92,7 +95,7 @@ def _check_mode(path: Path) -> None:
 
 
 def secret_ids(values: Mapping[str, str], prefix: str) -> dict[str | None, str]:
-    """By id: `prefix` has none, `prefix_2026` has the id 2026. Keys without a value do not count."""
+    """Returns the values by secret id: None for `prefix`, and 2026 for `prefix_2026`. Empty options are skipped."""
     found: dict[str | None, str] = {}
     for key, value in values.items():
         if key == prefix and value:
@@ -103,7 +106,7 @@ def secret_ids(values: Mapping[str, str], prefix: str) -> dict[str | None, str]:
 
 
 def decoded(file: str, section: str, key: str, text: str) -> bytes:
-    """A root secret. Raises ConfigError, without the value."""
+    """Decodes a root secret. Raises ConfigError, which does not include the value."""
     try:
         secret = b64decode(text.strip(), validate=True)
     except ValueError:
@@ -116,7 +119,7 @@ def decoded(file: str, section: str, key: str, text: str) -> bytes:
 
 
 def check_active(file: str, section: str, key: str, known: Mapping[str | None, object], active_id: str | None) -> None:
-    """Raises ConfigError unless one of the secrets is there to write with."""
+    """Raises ConfigError unless the active secret is among the `known` secrets."""
     if active_id in known:
         return
     ids = ", ".join(sorted(repr(item) for item in known if item is not None)) or "none"

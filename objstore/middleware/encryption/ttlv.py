@@ -1,9 +1,9 @@
-"""TTLV: how KMIP writes a message. Pure. Source: OASIS KMIP 1.4, section 9.1.
+"""TTLV, the message encoding of KMIP. This module does no I/O. Source: OASIS KMIP 1.4, section 9.1.
 
-    tag, 3 bytes | type, 1 byte | length of the value, 4 bytes | value, filled up to a multiple of 8 with zeros
+    tag, 3 bytes | type, 1 byte | length of the value, 4 bytes | value, padded with zeros to a multiple of 8
 
-A structure's value is items one after another. Of the types only those are known that asking for a key needs; what an
-answer has of others is passed over.
+The value of a structure is a sequence of items. Only the types that are needed to fetch a key are supported. Items of
+other types in a response are skipped.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _DEPTH_MAX = 16
 
 
 class NotTtlv(ValueError):
-    """Bytes that are no such item. None of them is quoted: they may be a key."""
+    """The data is not the expected TTLV item. The message never quotes the data, which may be a key."""
 
 
 def integer(tag: int, value: int) -> bytes:
@@ -42,14 +42,14 @@ def _item(tag: int, kind: int, value: bytes) -> bytes:
 
 
 def whole_size(head: bytes) -> int:
-    """Bytes of the item that begins with these HEAD_BYTES."""
+    """Returns the total size of the item that starts with these HEAD_BYTES."""
     length = int.from_bytes(head[4:8], "big")
     return HEAD_BYTES + length + -length % 8
 
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """value is not shown: it may be a key."""
+    """A TTLV item. repr() hides the value, which may be a key."""
 
     tag: int
     kind: int
@@ -59,12 +59,13 @@ class Item:
         return f"Item(tag={self.tag:06x}, kind={self.kind}, {len(self._value)} bytes)"
 
     def items(self) -> Iterator[Item]:
-        """The items of a structure. Raises NotTtlv."""
-        self._is(STRUCTURE)
+        """Returns the items of a structure. Raises InvalidTtlv."""
+        self._require_kind(STRUCTURE)
         return _items(self._value)
 
     def find(self, *tags: int) -> Item | None:
-        """The first item of that tag in a structure, of the next tag in that, and so on. Raises NotTtlv."""
+        """Follows a path of tags through nested structures, taking the first match at each level. Raises
+        InvalidTtlv."""
         found: Item | None = self
         for tag in tags[:_DEPTH_MAX]:
             if found is None:
@@ -73,28 +74,28 @@ class Item:
         return found
 
     def number(self) -> int:
-        """The value of an integer or an enumeration. Raises NotTtlv."""
+        """Returns the value of an integer or an enumeration. Raises InvalidTtlv."""
         if self.kind not in (INTEGER, ENUMERATION) or len(self._value) != 4:
             raise NotTtlv(f"{self!r} is not a number")
         return int.from_bytes(self._value, "big")
 
     def text(self) -> str:
-        """Raises NotTtlv."""
-        self._is(TEXT)
+        """Returns the value of a text string. Raises InvalidTtlv."""
+        self._require_kind(TEXT)
         return self._value.decode("utf-8", "replace")
 
     def data(self) -> bytes:
-        """Raises NotTtlv."""
-        self._is(BYTES)
+        """Returns the value of a byte string. Raises InvalidTtlv."""
+        self._require_kind(BYTES)
         return self._value
 
-    def _is(self, kind: int) -> None:
+    def _require_kind(self, kind: int) -> None:
         if self.kind != kind:
             raise NotTtlv(f"{self!r} is of another kind than {kind}")
 
 
 def parse(message: bytes) -> Item:
-    """The one item that a message is. Raises NotTtlv."""
+    """Parses a message, which must consist of exactly one item. Raises InvalidTtlv."""
     items = list(_items(message))
     if len(items) != 1:
         raise NotTtlv(f"a message of {len(items)} items, expected one")

@@ -1,1 +1,1 @@
-"""What static and dynamic large objects have in common: pieces of stored objects, joined into one body."""
+"""Code that static and dynamic large objects share: it joins pieces of stored objects into one response body."""

@@ -1,4 +1,4 @@
-"""The answer about a large object once its parts are known: conditions, ranges, and the body that joins the parts."""
+"""The response for a large object whose parts are known: conditions, ranges, and the body that joins the parts."""
 
 from __future__ import annotations
 
@@ -23,8 +23,13 @@ _RANGE_TEXT = b"The object has no such range or part."
 
 @dataclass(frozen=True, slots=True)
 class LargeObject:
-    """headers: lower-case, without Content-Length; etag: without quotes; parts(span): what makes up those bytes;
-    source: who opens them."""
+    """A large object that is being read.
+
+    headers: The response headers, with lower-case names and without Content-Length.
+    etag: The ETag, without quotes.
+    parts: Returns the parts that make up a span of the object.
+    source: Opens the parts.
+    """
 
     headers: dict[str, str]
     etag: str
@@ -39,22 +44,22 @@ class LargeObject:
 
 
 def condition_failure(environ: Environ, large: LargeObject) -> Response | None:
-    """The 304 or 412 that the client's conditions ask for."""
+    """Returns the 304 or 412 that the client's conditions require, or None if they hold."""
     conditions = Conditions.of(Request(environ).header)
     if conditions is None:
         return None
-    verdict = conditions.verdict(large.etag, large.modified_s)
-    if verdict is Verdict.PROCEED:
+    result = conditions.verdict(large.etag, large.modified_s)
+    if result is Verdict.PROCEED:
         return None
     headers = {**large.headers, "content-length": "0"}
-    if verdict is Verdict.NOT_MODIFIED:
+    if result is Verdict.NOT_MODIFIED:
         return Response(HTTPStatus.NOT_MODIFIED, headers)
     headers.pop("accept-ranges", None)
     return Response(HTTPStatus.PRECONDITION_FAILED, {**headers, "content-type": HTML})
 
 
 def asked_spans(environ: Environ, large: LargeObject) -> tuple[Span, ...] | None:
-    """What a Range header asks for; empty: unsatisfiable; None: everything."""
+    """Returns the spans that Range selects: None for the whole object, or () if the range is unsatisfiable."""
     request = Request(environ)
     specs = ranges.parse(request.header("range"))
     if specs is None or not range_applies(request.header("if-range"), large.etag, large.modified_s or 0):
@@ -64,22 +69,22 @@ def asked_spans(environ: Environ, large: LargeObject) -> tuple[Span, ...] | None
 
 def whole(large: LargeObject) -> Response:
     headers = {**large.headers, "content-length": str(large.size)}
-    return _begun(large, HTTPStatus.OK, headers, lambda: large.parts(Span(0, large.size)) if large.size else iter(()))
+    return _start(large, HTTPStatus.OK, headers, lambda: large.parts(Span(0, large.size)) if large.size else iter(()))
 
 
 def partial(large: LargeObject, spans: Sequence[Span]) -> Response:
-    """206 for one span or several; 416 for none."""
+    """Returns a 206 for one or more spans, or a 416 for none."""
     headers = dict(large.headers)
     if not spans:
         return unsatisfiable(headers, large.size)
     if len(spans) == 1:
         headers["content-range"] = spans[0].content_range(large.size)
         headers["content-length"] = str(spans[0].size)
-        return _begun(large, HTTPStatus.PARTIAL_CONTENT, headers, lambda: large.parts(spans[0]))
+        return _start(large, HTTPStatus.PARTIAL_CONTENT, headers, lambda: large.parts(spans[0]))
     framing = ranges.multipart(spans, large.size, headers.get("content-type", ""), os.urandom(16).hex())
     headers["content-type"] = framing.content_type
     headers["content-length"] = str(framing.content_length)
-    return _begun(large, HTTPStatus.PARTIAL_CONTENT, headers, lambda: _framed(large, framing))
+    return _start(large, HTTPStatus.PARTIAL_CONTENT, headers, lambda: _framed(large, framing))
 
 
 def unsatisfiable(headers: dict[str, str], size: int) -> Response:
@@ -94,7 +99,7 @@ def _framed(large: LargeObject, framing: ranges.Multipart) -> Iterator[Part]:
     yield framing.tail
 
 
-def _begun(large: LargeObject, status: int, headers: dict[str, str], parts: Callable[[], Iterator[Part]]) -> Response:
+def _start(large: LargeObject, status: int, headers: dict[str, str], parts: Callable[[], Iterator[Part]]) -> Response:
     body = SegmentBody(parts(), large.source, large.pace)
     try:
         body.begin()

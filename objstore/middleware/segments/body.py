@@ -1,11 +1,14 @@
-"""The body of a large object: its parts one after another, each opened while those before it are on their way.
+"""The body of a large object. It sends the parts in order, and opens later parts while earlier ones are being sent.
 
-Small segments that follow each other are fetched together where the pipeline can do that (collection.py), others one by
-one, several ahead: at most AHEAD_COUNT, and no more once AHEAD_BYTES are under way. What is opened and above 64 KiB,
-and a collection of more than it may hold, stay in their connections until their turn comes. So memory is bounded
-whatever the segments are: by what COLLECTIONS_AHEAD collections and the one that is being sent hold, and AHEAD_COUNT
-times 64 KiB. Whatever is open or under way ends with close(): a client that leaves early leaves nothing behind
-(CVE-2016-0737, CVE-2016-0738).
+Consecutive small segments are fetched in batches if the pipeline supports that (batch.py). Other segments are fetched
+individually. At most AHEAD_COUNT parts are prefetched, and prefetching pauses once AHEAD_BYTES are in flight.
+
+The data of an opened segment above 64 KiB, and of a batch that is too large to buffer, stays in its connection until it
+is sent. Memory use is therefore bounded for any segments, by the buffers of BATCHES_AHEAD batches and of the batch that
+is being sent, plus AHEAD_COUNT times 64 KiB.
+
+close() ends everything that is open or in flight, so a client that disconnects early leaks nothing (CVE-2016-0737,
+CVE-2016-0738).
 """
 
 from __future__ import annotations
@@ -26,11 +29,15 @@ AHEAD_COUNT = 8
 AHEAD_BYTES = 4 << 20
 COLLECTIONS_AHEAD = 2
 _CERTAIN_BYTES = 1 << 16
-"""Failures of segments that begin within so many bytes are known before the answer begins, and get a status."""
+"""Segments that start within this many bytes are opened before the response begins, so a failure gets a status."""
 
 
 class Pace:
-    """From the (after+1)th segment smaller than under_bytes on, at most per_s of them a second; per_s 0: no limit."""
+    """A rate limiter for segments smaller than `under_bytes`.
+
+    The first `after` such segments are not delayed. Later ones are limited to `per_s` per second, where 0 means no
+    limit.
+    """
 
     def __init__(self, under_bytes: int, after: int, per_s: float) -> None:
         self._under_bytes = under_bytes
@@ -52,7 +59,7 @@ class Pace:
 
 
 class Source(Protocol):
-    """Who opens pieces (source.py)."""
+    """The interface that opens pieces (source.py)."""
 
     @property
     def collection(self) -> Collection | None: ...
@@ -61,7 +68,7 @@ class Source(Protocol):
 
 
 class _Fetch:
-    """A piece that is being opened in a green thread of its own."""
+    """A piece that is being opened in its own green thread."""
 
     __slots__ = ("piece", "_task")
 
@@ -90,21 +97,21 @@ class _Fetch:
 
 
 class SegmentBody:
-    """A TransferBody. begin() first, then transfer() or iteration, once; close() always."""
+    """A TransferBody. Call begin(), then either transfer() or iterate once, and always call close()."""
 
     def __init__(self, parts: Iterator[Part], source: Source, pace: Pace | None = None) -> None:
         self._parts = parts
-        self._drawn: Part | None = None
+        self._pushed_back: Part | None = None
         self._open = source.open
-        self._collection = source.collection
-        self._pace = pace
+        self._batcher = source.collection
+        self._rate_limiter = pace
         self._ahead: deque[bytes | _Fetch | Collected] = deque()
         self._ahead_bytes = 0
-        self._collections_ahead = 0
+        self._batches_ahead = 0
         self._current: _Fetch | Collected | None = None
 
     def begin(self) -> None:
-        """Open the first parts. Raises SegmentFailed when one of the first cannot be had; everything is closed then."""
+        """Opens the first parts. If one of them fails, closes everything and raises SegmentFailed."""
         try:
             self._fill()
             start = 0
@@ -148,7 +155,7 @@ class SegmentBody:
     def _each(self) -> Iterator[Content]:
         turns = Turns()
         while self._ahead or self._fill():
-            turns.give()  # Inline data is sent without any wait for a server.
+            turns.give()  # Inline data is sent without waiting for a server, so yield explicitly.
             part = self._ahead.popleft()
             if isinstance(part, bytes):
                 self._ahead_bytes -= len(part)
@@ -157,58 +164,58 @@ class SegmentBody:
                 continue
             self._current = part
             self._ahead_bytes -= part.size
-            self._collections_ahead -= isinstance(part, Collected)
+            self._batches_ahead -= isinstance(part, Collected)
             yield from self._contents(part)
             current, self._current = self._current, None
             if current is not None:
                 current.close()
 
     def _contents(self, part: _Fetch | Collected) -> Iterator[Content]:
-        """Of its pieces, one after the other; what comes next is under way meanwhile."""
+        """Yields the content of each piece of a part, while the following parts are prefetched."""
         for index, piece in enumerate(part.pieces):
-            if self._pace is not None:
-                self._pace.wait(piece)
+            if self._rate_limiter is not None:
+                self._rate_limiter.wait(piece)
             if not index:
                 contents = part.wait()
                 self._fill()
             yield _required(contents[index])
 
     def _fill(self) -> bool:
-        """Begin to open what comes next; whether anything is ahead now."""
+        """Starts to open the next parts, and returns whether any part is pending."""
         while len(self._ahead) < AHEAD_COUNT and self._ahead_bytes < AHEAD_BYTES:
-            if self._collections_ahead >= COLLECTIONS_AHEAD:
+            if self._batches_ahead >= COLLECTIONS_AHEAD:
                 break
-            part = self._draw()
+            part = self._next_part()
             if part is None:
                 break
-            under_way = part if isinstance(part, bytes) else self._begun(part)
-            self._ahead.append(under_way)
-            self._ahead_bytes += len(under_way) if isinstance(under_way, bytes) else under_way.size
+            pending = part if isinstance(part, bytes) else self._start_fetch(part)
+            self._ahead.append(pending)
+            self._ahead_bytes += len(pending) if isinstance(pending, bytes) else pending.size
         return bool(self._ahead)
 
-    def _begun(self, piece: Piece) -> _Fetch | Collected:
-        """A piece, with those that follow it where they can be fetched together."""
-        collection = self._collection
-        if collection is None or not collection.takes((), piece):
+    def _start_fetch(self, piece: Piece) -> _Fetch | Collected:
+        """Starts to fetch a piece, in one batch with the following pieces if possible."""
+        batcher = self._batcher
+        if batcher is None or not batcher.takes((), piece):
             return _Fetch(piece, self._open)
         pieces = [piece]
-        while (part := self._draw()) is not None:
-            if isinstance(part, bytes) or not collection.takes(pieces, part):
-                self._drawn = part
+        while (part := self._next_part()) is not None:
+            if isinstance(part, bytes) or not batcher.takes(pieces, part):
+                self._pushed_back = part
                 break
             pieces.append(part)
         if len(pieces) == 1:
             return _Fetch(piece, self._open)
-        self._collections_ahead += 1
-        return Collected(pieces, collection, self._open)
+        self._batches_ahead += 1
+        return Collected(pieces, batcher, self._open)
 
-    def _draw(self) -> Part | None:
-        drawn, self._drawn = self._drawn, None
-        return next(self._parts, None) if drawn is None else drawn
+    def _next_part(self) -> Part | None:
+        pushed_back, self._pushed_back = self._pushed_back, None
+        return next(self._parts, None) if pushed_back is None else pushed_back
 
 
 def _required(content: Content | DomainError | None) -> Content:
-    """Raises what opening raised."""
+    """Returns the content, or raises the error that occurred when it was opened."""
     if isinstance(content, DomainError):
         raise content
     assert content is not None, "a piece that is neither here nor failed"

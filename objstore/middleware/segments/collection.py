@@ -1,8 +1,10 @@
-"""Collections: whole small pieces that follow each other, fetched together in a green thread of their own.
+"""Batches of consecutive small pieces, each a whole object, that are fetched together in one green thread.
 
-What a collection cannot have is opened as any other piece is, several at once, and may fail as that does: when its turn
-comes. A collection of few bytes holds what it has fetched; that of more, up to COLLECTED_BYTES, waits in the
-connections, as what is opened does.
+Pieces that a batch could not fetch are opened individually, several at a time. As for any other piece, a failure is
+raised when the piece is due to be sent.
+
+A small batch buffers its data. The data of a larger batch, up to BATCH_BYTES, stays in the connections until it is
+sent.
 """
 
 from __future__ import annotations
@@ -20,14 +22,16 @@ from objstore.runtime import green
 from objstore.runtime.several import several
 
 COLLECTED_BYTES = 16 << 20
-_OPENED_AT_ONCE = 8
+_OPEN_CONCURRENCY = 8
 
 Content = bytes | memoryview | SubResponse
 
 
 class Collection:
-    """How pieces of one body are collected. It ends with the first collection that finds nothing: the segments are of a
-    kind, or on servers, for which it does nothing but cost time."""
+    """The batching state of one body.
+
+    Batching stops after the first batch that returns nothing, because it only wastes time for such segments or servers.
+    """
 
     def __init__(self, service: SmallObjectService, environ: Environ, source: str) -> None:
         self._service = service
@@ -36,7 +40,7 @@ class Collection:
         self._is_useful = True
 
     def takes(self, pieces: Sequence[Piece], piece: Piece) -> bool:
-        """Whether a piece can be fetched with those that it follows."""
+        """Returns whether a piece can join the batch of the pieces before it."""
         return (
             self._is_useful
             and 0 < piece.size <= self._service.most_bytes
@@ -52,12 +56,12 @@ class Collection:
 
 
 class Collected:
-    """Pieces under way. wait() gives the content of each, in order, or what opening it raised."""
+    """A batch in flight. wait() returns, for each piece in order, its content or the error from opening it."""
 
     def __init__(self, pieces: Sequence[Piece], collection: Collection, open_: Open) -> None:
         self.pieces = pieces
         self.size = sum(piece.size for piece in pieces)
-        self._collection = collection
+        self._batcher = collection
         self._open = open_
         self._contents: list[Content | DomainError | None] = [None] * len(pieces)
         self._task = green.spawn(self._fetch)
@@ -74,7 +78,7 @@ class Collected:
                 content.close()
 
     def _fetch(self) -> None:
-        collected = self._collection.collect(self.pieces)
+        collected = self._batcher.collect(self.pieces)
         self._contents[:] = [
             content
             if content is None or isinstance(content, (bytes, memoryview))
@@ -83,14 +87,15 @@ class Collected:
         ]
         missing = [index for index, content in enumerate(self._contents) if content is None]
         if missing:
-            several(_OPENED_AT_ONCE, self._open_one, missing)
+            several(_OPEN_CONCURRENCY, self._open_one, missing)
 
     def _open_one(self, index: int) -> None:
         self._contents[index] = opened(self._open, self.pieces[index])
 
 
 class _Resuming:
-    """A TransferBody that is arriving with others. Where that breaks off, the rest of the piece is opened."""
+    """A TransferBody that arrives as part of a batch. If it is interrupted, the rest of the piece is opened
+    separately."""
 
     def __init__(self, body: TransferBody, piece: Piece, open_: Open) -> None:
         self._body = body
@@ -116,7 +121,7 @@ class _Resuming:
             self._rest.close()
 
     def _rest_after(self, broken: BodyInterrupted) -> SubResponse:
-        """Raises SegmentFailed."""
+        """Opens the part of the piece that was not sent. Raises SegmentFailed."""
         span = self._piece.span
         self._rest = self._open(replace(self._piece, span=Span(span.start + broken.sent_bytes, span.stop)))
         return self._rest

@@ -1,4 +1,4 @@
-"""A piece of a large object: some bytes of one stored object, and how to be sure that it still is that object."""
+"""A piece of a large object: a byte range of one stored object, with the values that show whether it has changed."""
 
 from __future__ import annotations
 
@@ -12,9 +12,12 @@ from objstore.http.subrequest import SubResponse
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """span: the bytes wanted of an object of `size` bytes whose ETag (without quotes) is etag.
+    """A byte range of a segment.
 
-    path: /version/account/container/object, a WSGI string.
+    path: /version/account/container/object, as a WSGI string.
+    etag: The expected ETag of the object, without quotes.
+    size: The expected size of the whole object.
+    span: The bytes to read.
     """
 
     path: str
@@ -24,11 +27,11 @@ class Piece:
 
 
 Part = bytes | Piece
-"""What a body is made of, in order: bytes that are here already, and pieces that have to be fetched."""
+"""An element of a body: bytes that are already available, or a piece that has to be fetched."""
 
 
 class SegmentFailed(DomainError):
-    """A segment is not what the manifest says, or cannot be had. The answer is 409, or a body that is cut."""
+    """A segment is unavailable or does not match the manifest. The client gets a 409 or a truncated body."""
 
     def __init__(self, path: str, why: str) -> None:
         super().__init__(f"segment {path!r}: {why}")
@@ -37,11 +40,11 @@ class SegmentFailed(DomainError):
 
 
 Open = Callable[[Piece], SubResponse]
-"""The answer that holds exactly the piece. Raises SegmentFailed."""
+"""Returns a response whose body is exactly the piece. Raises SegmentFailed."""
 
 
 def opened(open_: Open, piece: Piece) -> SubResponse | DomainError:
-    """What opening gives, or what it raises: that is raised when the piece's turn comes."""
+    """Opens a piece. An error is returned, so that the caller can raise it when the piece is due to be sent."""
     try:
         return open_(piece)
     except DomainError as error:

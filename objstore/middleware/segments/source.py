@@ -1,9 +1,10 @@
-"""Opening pieces on behalf of a client's request: with its rights, below the filter that asks. Parts of S3's uploads,
-which no client can reach by themselves, are opened with the system's.
+"""The subrequests that open the pieces of a large object, below the calling filter.
 
-Every answer is checked before a byte of it is used: status, ETag, length, and the range when a part is wanted. An
-answer that does not fit may come from a replica that has missed the last write, so it is asked again of all of them
-before the segment counts as changed.
+Pieces are opened with the client's permissions. Parts of S3 multipart uploads, which no client can access directly, are
+opened with the system's permissions.
+
+Before any data of a response is used, its status, ETag, length and range are verified. A mismatch may come from a
+replica that missed the last write, so the request is repeated with X-Newest before the segment is considered changed.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from objstore.middleware.segments.collection import Collection
 from objstore.middleware.segments.piece import Piece, SegmentFailed
 from objstore.wire.request import ALLOW_RESERVED
 
-_ABOUT_THE_WHOLE = frozenset(
+_RANGE_AND_CONDITIONS = frozenset(
     {
         "HTTP_IF_MATCH",
         "HTTP_IF_NONE_MATCH",
@@ -33,7 +34,7 @@ _FINAL = frozenset({HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN})
 
 
 class SegmentSource:
-    """name: of the filter that asks, for the log."""
+    """The PieceSource of one request. `name` identifies the calling filter in the log."""
 
     def __init__(self, app: WSGIApp, environ: Environ, name: str) -> None:
         self._app = app
@@ -41,29 +42,29 @@ class SegmentSource:
         self._name = name
 
     def open(self, piece: Piece) -> SubResponse:
-        """The answer that holds exactly the piece. Raises SegmentFailed."""
+        """Returns a response whose body is exactly the piece. Raises SegmentFailed."""
         headers = {}
         if piece.span.size != piece.size:
             headers["range"] = f"bytes={piece.span.start}-{piece.span.stop - 1}"
         why = ""
         for freshness in ({}, {"x-newest": "true"}):
-            answer = self.get(piece.path, {**headers, **freshness})
-            why = _difference(answer, piece)
+            response = self.get(piece.path, {**headers, **freshness})
+            why = _difference(response, piece)
             if not why:
-                return answer
-            answer.close()
-            if answer.status in _FINAL:
+                return response
+            response.close()
+            if response.status in _FINAL:
                 break
         raise SegmentFailed(piece.path, why)
 
     @property
     def collection(self) -> Collection | None:
-        """Several pieces at once, where the pipeline can do that."""
+        """A batcher that fetches several pieces together, or None if the pipeline does not support that."""
         service: SmallObjectService | None = self._environ.get(SMALL_OBJECTS)
         return None if service is None else Collection(service, self._environ, self._name)
 
     def get(self, path: str, headers: dict[str, str] | None = None, query: str = "") -> SubResponse:
-        # Nobody but the system can name a part in a manifest: whoever may read that may read the part.
+        # Only the system can put a part in a manifest, so a client that may read the manifest may read the part.
         is_part = is_behind_a_bucket(path)
         if is_part:
             headers = {**(headers or {}), ALLOW_RESERVED: "true"}
@@ -73,12 +74,12 @@ class SegmentSource:
         return call(self._app, child)
 
 
-def _difference(answer: SubResponse, piece: Piece) -> str:
-    """Why an answer is not the piece that was asked for, or ''."""
+def _difference(response: SubResponse, piece: Piece) -> str:
+    """Returns how a response differs from the requested piece, or '' if it matches."""
     is_whole = piece.span.size == piece.size
-    if answer.status != (HTTPStatus.OK if is_whole else HTTPStatus.PARTIAL_CONTENT):
-        return f"answered with {answer.status_line}"
-    headers = answer.headers
+    if response.status != (HTTPStatus.OK if is_whole else HTTPStatus.PARTIAL_CONTENT):
+        return f"answered with {response.status_line}"
+    headers = response.headers
     etag = headers.get("etag", "").strip('"')
     if etag != piece.etag:
         return f"its ETag is {etag}, the manifest says {piece.etag}"
@@ -90,12 +91,16 @@ def _difference(answer: SubResponse, piece: Piece) -> str:
 
 
 def plain_get(environ: Environ) -> Environ:
-    """The client's question without Range and conditions, as a GET."""
-    return {**{key: value for key, value in environ.items() if key not in _ABOUT_THE_WHOLE}, "REQUEST_METHOD": "GET"}
+    """Returns the client's request as a GET without Range and conditions."""
+    return {
+        **{key: value for key, value in environ.items() if key not in _RANGE_AND_CONDITIONS},
+        "REQUEST_METHOD": "GET",
+    }
 
 
 def account_of(answer: SubResponse, path: ClientPath) -> str:
-    """Whose segments a manifest names: a symlink may have led to another account."""
+    """Returns the account of a manifest's segments. It differs from the request's if a symlink led to another
+    account."""
     location = answer.headers.get("content-location", "").partition("?")[0]
     found = client_path(unquote(location, encoding="latin-1")) if location else None
     account = found.account if found is not None else path.account

@@ -1,1 +1,1 @@
-"""Static large objects: a manifest of segments that reads like one object. See doc/formats/objects.md."""
+"""Static large objects: manifests of segments that read as a single object. See doc/formats/objects.md."""

@@ -1,11 +1,13 @@
-"""DELETE ?multipart-manifest=delete: the segments, then the manifest, with the rights of the client.
+"""DELETE ?multipart-manifest=delete, which deletes the segments and then the manifest with the client's permissions.
 
-The manifest goes last, and only when every segment is gone: a deletion that is cut off can be asked for again. A link
-to a manifest is no manifest, here and among the segments: nothing beyond it is deleted. With async=on the segments are
-left to the expirer: entries in its queue are written first, then the manifest goes.
+The manifest is only deleted once all segments are gone, so an interrupted deletion can be repeated. A symlink to a
+manifest is not treated as a manifest, whether it is the requested object or a segment, and its target is not deleted.
+With async=on, the segments are queued for the expirer before the manifest is deleted.
 
-Where versions are kept, segments go with the last version that names them: a manifest that stays as a version keeps all
-of its own, and one that goes for good leaves those that another version names.
+In a versioned container, a segment is deleted with the last version that references it. A manifest that remains as a
+version keeps all its segments. A manifest that is deleted permanently leaves the segments that other versions
+reference.
+
 See doc/formats/objects.md.
 """
 
@@ -46,7 +48,7 @@ _ERRORS_SHOWN = 1000
 
 
 class Unreadable(Exception):
-    """A manifest that cannot be had."""
+    """A manifest could not be read."""
 
     def __init__(self, name: str, status: int, why: str) -> None:
         super().__init__(f"{name}: {why}")
@@ -68,10 +70,10 @@ class SloDelete:
         )
 
     def leave_to_expirer(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """async=on: entries for all segments in the expirer's queue, then the manifest goes."""
+        """Handles async=on: queues all segments for the expirer, and then deletes the manifest."""
         own_name = f"/{path.container}/{path.obj}"
         try:
-            manifest, names = self._going(environ, path, own_name, _version_query(environ))
+            manifest, names = self._plan_deletion(environ, path, own_name, _version_query(environ))
             refused = self._queue(environ, path, manifest, names) if names else None
         except Unreadable as error:
             refused = page(error.status, error.why)
@@ -81,7 +83,7 @@ class SloDelete:
         return self._app(environ, start_response)
 
     def _queue(self, environ: Environ, path: ClientPath, manifest: Manifest, names: Sequence[str]) -> Response | None:
-        """names: of what goes along with the manifest."""
+        """Queues the segments in `names` for deletion. Returns an error response if that is not allowed or fails."""
         segments = [segment for segment in manifest.segments if segment.data is None]
         containers = {segment.name.split("/", 2)[1] for segment in segments}
         if len(containers) != 1 or any(segment.is_manifest for segment in segments):
@@ -110,7 +112,7 @@ class SloDelete:
         report = Report(_ROOT, _DELETED, _MISSING)
         try:
             self._delete(environ, path, report)
-        except Exception:  # The request boundary: 200 has been sent, and catch_errors is past.
+        except Exception:  # The 200 has been sent, so the catch_errors filter can no longer handle this.
             _log.exception("a static large object could not be deleted")
             report.fail(HTTPStatus.INTERNAL_SERVER_ERROR, reason(HTTPStatus.INTERNAL_SERVER_ERROR))
         return report
@@ -119,7 +121,7 @@ class SloDelete:
         own_name = f"/{path.container}/{path.obj}"
         version = _version_query(environ)
         try:
-            _, names = self._going(environ, path, own_name, version)
+            _, names = self._plan_deletion(environ, path, own_name, version)
         except Unreadable as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 report.counts[_MISSING] = 1
@@ -133,54 +135,61 @@ class SloDelete:
         if report.errors:
             report.fail(HTTPStatus.BAD_REQUEST, "")
 
-    def _going(self, environ: Environ, path: ClientPath, own_name: str, version: str) -> tuple[Manifest, list[str]]:
-        """(the manifest, what goes along with it): every object that it and those within it name, each once, inner
-        manifests after what they name; but not what a version names that stays. Raises Unreadable."""
+    def _plan_deletion(
+        self, environ: Environ, path: ClientPath, own_name: str, version: str
+    ) -> tuple[Manifest, list[str]]:
+        """Returns (manifest, names of the objects to delete with it). Raises ManifestUnreadable.
+
+        The list has each object that the manifest or a nested manifest references, once. A nested manifest follows its
+        segments. Objects that a remaining version references are left out.
+        """
 
         def read(name: str, version: str = "") -> SubResponse:
-            # What a link leads to is not deleted with the link: it is read as the empty object that it is.
+            # The target of a symlink is not deleted with it, so read the link itself.
             query = f"{version}&symlink=get" if version else "symlink=get"
             headers = {"x-newest": "true"}
             return call(
                 self._app, child_environ(environ, "GET", _path(path, name), source="SLO", query=query, headers=headers)
             )
 
-        asked = asked_id(environ)
-        answer = read(own_name, "" if asked == NULL else version)
-        # The version that a name leads to may be read by whoever may read the name.
-        current = None if asked not in ("", NULL) else _current_version(answer)
+        version_id = asked_id(environ)
+        response = read(own_name, "" if version_id == NULL else version)
+        # A client that may read an object may read its current version.
+        current = None if version_id not in ("", NULL) else _current_version(response)
         if current is not None:
-            answer.discard()
-            answer = read_current(self._app, environ, _path(path, name_of_version(path, current)))
-        manifest = _loaded(answer, own_name)
+            response.discard()
+            response = read_current(self._app, environ, _path(path, name_of_version(path, current)))
+        manifest = _load(response, own_name)
         infos: InfoService = environ[keys.INFO]
         info = infos.container(environ, path.account or "", path.container or "")
         # Without its segments the object is destroyed, even if the deletion of its manifest is refused afterwards.
-        denied = side_effect_denial(Request(_manifest_deletion(environ, path, asked)), info.write_acl)
+        denied = side_effect_denial(Request(_manifest_deletion(environ, path, version_id)), info.write_acl)
         if denied is not None:
             raise Unreadable(own_name, denied.status, status_line(denied.status))
-        if is_kept(info, asked, is_link=current is not None):
+        if is_kept(info, version_id, is_link=current is not None):
             return manifest, []
         names: dict[str, None] = {}
         _collect(manifest, read, names)
         names.pop(own_name, None)
         try:
-            for other in other_versions(self._app, environ, path, info, asked):
+            for other in other_versions(self._app, environ, path, info, version_id):
                 if not names:
                     break
-                self._spare(environ, path, other, names)
+                self._exclude_referenced(environ, path, other, names)
         except (Unlisted, Unreadable) as error:
             _log.warning("path=%r: not deleted, another version cannot be read: %s", environ["PATH_INFO"], error)
             why = "Another version, which may need the same segments, cannot be read."
             raise Unreadable(own_name, HTTPStatus.SERVICE_UNAVAILABLE, why) from None
         return manifest, list(names)
 
-    def _spare(self, environ: Environ, path: ClientPath, version: str, names: dict[str, None]) -> None:
-        """Take out of names what a version needs. Whoever may delete need not be allowed to read it. Raises
-        Unreadable."""
+    def _exclude_referenced(self, environ: Environ, path: ClientPath, version: str, names: dict[str, None]) -> None:
+        """Removes from `names` the objects that a version references. Raises ManifestUnreadable.
+
+        The version is read with the system's permissions, because a client that may delete need not be allowed to read.
+        """
 
         def read(name: str) -> SubResponse:
-            # Through links, too, such as those to versions of manifests within this one: they need what they lead to.
+            # Follow symlinks, such as those to versions of nested manifests, because their targets are needed too.
             return call(self._app, internal(environ, "GET", _path(path, name), x_newest="true"))
 
         place = _path(path, version)
@@ -189,61 +198,63 @@ class SloDelete:
         if head.status == HTTPStatus.NOT_FOUND or (head.is_success and not is_manifest(head.header_list)):
             return
         needed: dict[str, None] = {}
-        _collect(_loaded(read_current(self._app, environ, place), version), read, needed)
+        _collect(_load(read_current(self._app, environ, place), version), read, needed)
         for name in needed:
             names.pop(name, None)
 
     def _remove(self, environ: Environ, path: ClientPath, name: str, version: str, report: Report) -> None:
         child = child_environ(environ, "DELETE", _path(path, name), source="SLO", query=version)
         child["CONTENT_LENGTH"] = "0"
-        answer = call(self._app, child)
-        answer.discard()
-        if answer.is_success:
+        response = call(self._app, child)
+        response.discard()
+        if response.is_success:
             report.counts[_DELETED] += 1
-        elif answer.status == HTTPStatus.NOT_FOUND:
+        elif response.status == HTTPStatus.NOT_FOUND:
             report.counts[_MISSING] += 1
         elif len(report.errors) < _ERRORS_SHOWN:
-            report.errors.append((quoted(name), answer.status_line))
+            report.errors.append((quoted(name), response.status_line))
 
 
 def _manifest_deletion(environ: Environ, path: ClientPath, version_id: str) -> Environ:
-    """The DELETE of the manifest, at the name under which it is stored."""
+    """Returns the DELETE request for the manifest, at the name under which it is stored."""
     with suppress(BadRequest):  # The versioning filter refuses a malformed id.
         if version_id and (at := parse_id(version_id)) is not None:
             return at_version(environ, path, at)
     return environ
 
 
-def _current_version(answer: SubResponse) -> Timestamp | None:
-    """Of an answer about what stands under a name: the version that it is a link to."""
-    return parse_id(answer.headers.get("x-object-version-id", NULL)) if answer.status == HTTPStatus.OK else None
+def _current_version(response: SubResponse) -> Timestamp | None:
+    """Returns the version to which the object in a symlink=get response links, or None."""
+    return parse_id(response.headers.get("x-object-version-id", NULL)) if response.status == HTTPStatus.OK else None
 
 
 def _collect(manifest: Manifest, read: Callable[[str], SubResponse], names: dict[str, None], depth: int = 1) -> None:
-    """Add what a manifest and those within it name, but for parts of S3's uploads, which go by themselves
-    (middleware/uploads). Raises Unreadable."""
+    """Adds the objects that a manifest and its nested manifests reference to `names`. Raises ManifestUnreadable.
+
+    Parts of S3 multipart uploads are skipped, because the uploads package deletes them.
+    """
     for segment in manifest.segments:
         if segment.data is not None or segment.name in names or is_behind_a_bucket(segment.name):
             continue
         if segment.is_manifest and depth < DEPTH_MAX:
             try:
-                _collect(_loaded(read(segment.name), segment.name), read, names, depth + 1)
+                _collect(_load(read(segment.name), segment.name), read, names, depth + 1)
             except Unreadable as error:
                 if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
                     raise
         names[segment.name] = None
 
 
-def _loaded(answer: SubResponse, name: str) -> Manifest:
-    """Raises Unreadable."""
-    if answer.status != HTTPStatus.OK:
-        answer.discard()
-        raise Unreadable(name, answer.status, answer.status_line)
-    if not is_manifest(answer.header_list):
-        answer.close()
+def _load(response: SubResponse, name: str) -> Manifest:
+    """Parses the manifest in a response. Raises ManifestUnreadable."""
+    if response.status != HTTPStatus.OK:
+        response.discard()
+        raise Unreadable(name, response.status, response.status_line)
+    if not is_manifest(response.header_list):
+        response.close()
         raise Unreadable(name, HTTPStatus.BAD_REQUEST, "Not an SLO manifest")
     try:
-        return Manifest.load(answer.read(STORED_BYTES_MAX))
+        return Manifest.load(response.read(STORED_BYTES_MAX))
     except BrokenManifest as error:
         raise Unreadable(name, HTTPStatus.CONFLICT, str(error)) from None
 
@@ -253,5 +264,5 @@ def _path(path: ClientPath, name: str) -> str:
 
 
 def _version_query(environ: Environ) -> str:
-    """The client's version-id, for the manifest alone."""
+    """Returns the client's version-id parameter, which applies only to the manifest."""
     return only(environ, (VERSION_PARAMETER,))

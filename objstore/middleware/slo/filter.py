@@ -1,6 +1,9 @@
-"""slo: which requests are about static large objects. Everything else goes by with a look at its method and query.
+"""The slo filter, which dispatches requests for static large objects.
 
-S3's multipart uploads become such objects; what lies behind a bucket for them is seen to right below (uploads/).
+Other requests pass through after a check of their method and query.
+
+A completed S3 multipart upload is a static large object. The uploads package, which runs directly below this filter,
+manages the hidden container of its parts.
 """
 
 from __future__ import annotations
@@ -50,18 +53,18 @@ class Slo:
                 return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
             ask_for_manifests(environ, whole=False)
             if "multipart-manifest" in environ.get("QUERY_STRING", ""):
-                return self._asked(environ, start_response, method)
+                return self._manifest_write(environ, start_response, method)
         return self._app(environ, start_response)
 
-    def _asked(self, environ: Environ, start_response: StartResponse, method: str) -> Iterable[bytes]:
-        """A change that says multipart-manifest."""
+    def _manifest_write(self, environ: Environ, start_response: StartResponse, method: str) -> Iterable[bytes]:
+        """Handles a write whose query contains multipart-manifest."""
         path = client_path_of(environ)
         query = Request(environ).query
-        what = query.get("multipart-manifest")
+        action = query.get("multipart-manifest")
         if path is not None and path.obj is not None:
-            if method == "PUT" and what == "put":
+            if method == "PUT" and action == "put":
                 return self._put(environ, start_response, path)
-            if method == "DELETE" and what == "delete":
+            if method == "DELETE" and action == "delete":
                 if is_true(query.get("async")) and self._settings.allow_async_delete:
                     return self._delete.leave_to_expirer(environ, start_response, path)
                 return self._delete(environ, start_response, path)
@@ -69,7 +72,7 @@ class Slo:
 
 
 def _show_etag(row: Row) -> None:
-    """Bare in the row, in quotes where clients see it. Rows of former days have the quotes already."""
+    """Moves the large-object ETags of a row to their own keys, in quotes. Older rows are stored with the quotes."""
     for name, value in taken(row, ("slo_etag", "s3_etag")).items():
         row[name] = '"{}"'.format(value.strip('"'))
 

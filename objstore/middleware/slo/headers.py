@@ -1,4 +1,4 @@
-"""Headers of a stored manifest, and what a client sees in their place. See doc/formats/objects.md."""
+"""The headers of a stored manifest, and the headers that clients see instead. See doc/formats/objects.md."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ _CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH")
 
 
 def is_manifest(headers: list[tuple[str, str]]) -> bool:
-    """Whether an answer speaks of a static large object. Runs for every GET: the proxy's names are in title case."""
+    """Returns whether a response is for a static large object.
+
+    This runs for every GET, so the proxy's title case is tried first.
+    """
     for name, value in headers:
         if len(name) == 21 and (name == _FLAG_TITLE or name.lower() == FLAG):
             return value.strip().lower() == "true"
@@ -25,10 +28,12 @@ def is_manifest(headers: list[tuple[str, str]]) -> bool:
 
 
 def ask_for_manifests(environ: Environ, *, whole: bool) -> None:
-    """Have conditions be about the large object's ETag, and no Range cut the manifest. whole: ranges do not count at
-    all. A plain GET carries neither header."""
+    """Makes object servers evaluate conditions against the large object's ETag, and ignore Range for a manifest.
+
+    whole: Request the whole manifest even if the request has no Range. A plain GET gets neither header.
+    """
     if any(key in environ for key in _CONDITIONS):
-        # The first of the list that an object has is taken: a filter above may have one that counts more.
+        # The server uses the first listed header that the object has, so an outer filter's header takes precedence.
         listed = environ.get(_ETAG_IS_AT)
         environ[_ETAG_IS_AT] = f"{listed},{SLO_ETAG}" if listed else SLO_ETAG
     if whole or "HTTP_RANGE" in environ:
@@ -36,14 +41,16 @@ def ask_for_manifests(environ: Environ, *, whole: bool) -> None:
 
 
 def meant_etag(environ: Environ, headers: dict[str, str]) -> str:
-    """The ETag of a large object that the client's conditions speak of, where a filter above has said that it is
-    another; else ''."""
+    """Returns the ETag that X-Backend-Etag-Is-At selects for the client's conditions, or '' if it selects none.
+
+    An outer filter can select an ETag other than the large object's own.
+    """
     names = environ.get(_ETAG_IS_AT, "").lower().split(",")
     return next((headers[name] for name in names if name in headers), "")
 
 
 def without_bytes(content_type: str) -> str:
-    """A content type without the parameter that tells listings the size."""
+    """Returns a content type without the swift_bytes parameter, which gives listings the size."""
     if "swift_bytes" not in content_type:
         return content_type
     parts = content_type.split(";")
@@ -51,7 +58,7 @@ def without_bytes(content_type: str) -> str:
 
 
 def shown(headers: dict[str, str], etag: str) -> dict[str, str]:
-    """An answer's headers as they are about the large object: its ETag quoted, no Content-Length yet."""
+    """Converts a manifest's headers to those of the large object, with a quoted ETag and without Content-Length."""
     found = {
         name: value
         for name, value in headers.items()

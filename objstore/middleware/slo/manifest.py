@@ -1,9 +1,13 @@
-"""A stored manifest: its segments, the ETag and size of the whole, and what of them makes up a run of bytes. Pure.
+"""A stored manifest: its segments, the ETag and size of the large object, and the mapping from byte ranges to segments.
 
-The stored text is a JSON list of {name, bytes, hash, content_type, last_modified[, range][, sub_slo]} or {data}.
-`bytes` and `hash` are those of the whole object a segment names, even where only a range of it is used; a segment with
-sub_slo is a manifest itself. The ETag is the MD5 of `hash`, or `hash:first-last;`, or the MD5 of the data, one after
-another. See doc/formats/objects.md.
+The stored form is a JSON list of {name, bytes, hash, content_type, last_modified[, range][, sub_slo]} or {data}.
+`bytes` and `hash` describe the segment's whole object, even if only a range is used. A segment with sub_slo is itself a
+manifest.
+
+The ETag is the MD5 of the concatenation of one string per segment: `hash`, or `hash:first-last;` for a range, or the
+MD5 of inline data.
+
+This module does no I/O. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -20,12 +24,17 @@ from objstore.core.ranges import Span
 
 
 class BrokenManifest(DomainError):
-    """A stored manifest that lacks what doc/formats/objects.md lists."""
+    """A stored manifest does not have the format in doc/formats/objects.md."""
 
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """name: /container/object, text; size, etag: of the whole object it names. range: the part used, None for all."""
+    """A segment of a stored manifest.
+
+    name: /container/object, as text.
+    size, etag: Those of the whole object.
+    range: The bytes that are used, or None for all.
+    """
 
     name: str = ""
     etag: str = ""
@@ -38,7 +47,7 @@ class Segment:
 
     @property
     def used(self) -> Span:
-        """The bytes of the object (or of the data) that count."""
+        """The bytes of the object, or of the inline data, that belong to the large object."""
         if self.data is not None:
             return Span(0, len(self.data))
         return self.range or Span(0, self.size)
@@ -66,7 +75,7 @@ class Segment:
         return entry
 
     def raw(self) -> dict[str, Any]:
-        """As a client may PUT it again."""
+        """Returns the entry in the form that a client can PUT."""
         if self.data is not None:
             return {"data": b64encode(self.data).decode()}
         entry: dict[str, Any] = {"path": self.name, "etag": self.etag, "size_bytes": self.size}
@@ -76,7 +85,7 @@ class Segment:
 
 
 class Manifest:
-    """segments: as stored, in order."""
+    """The segments of a static large object, in order."""
 
     def __init__(self, segments: Sequence[Segment]) -> None:
         self.segments = segments
@@ -84,7 +93,7 @@ class Manifest:
 
     @classmethod
     def load(cls, text: bytes) -> Manifest:
-        """Raises BrokenManifest."""
+        """Parses a stored manifest. Raises BrokenManifest."""
         try:
             entries = json.loads(text)
             return cls([_loaded(entry) for entry in entries])
@@ -103,14 +112,15 @@ class Manifest:
         return json.dumps([segment.raw() for segment in self.segments], sort_keys=True).encode()
 
     def part(self, number: int) -> Span | None:
-        """The bytes of the nth segment, counted from 1; None when there are not so many."""
+        """Returns the span of the nth segment, counted from 1, or None if there are fewer segments."""
         if number > len(self.segments):
             return None
         start = sum(segment.used.size for segment in self.segments[: number - 1])
         return Span(start, start + self.segments[number - 1].used.size)
 
     def cut(self, span: Span) -> Iterator[tuple[Segment, Span]]:
-        """What makes up bytes of the large object: a segment, and the bytes of its own object that are in them."""
+        """Yields each segment that overlaps a span of the large object, with the overlap as a span of its own
+        object."""
         position = 0
         for segment in self.segments:
             if position >= span.stop:

@@ -1,9 +1,10 @@
-"""PUT ?multipart-manifest=put: parse, look at every segment, store. Nothing is stored unless every segment is right.
+"""PUT ?multipart-manifest=put, which parses a manifest, verifies every segment, and stores it only if all are valid.
 
-The segments are looked at several at a time, each once however often it is named, with the rights of the client; those
-that a filter knows already (http.environ.SEGMENTS) are not looked at. With heartbeat=on the answer begins at once and
-its status stands in the report at the end, because looking at a thousand segments of a busy cluster may take longer
-than a load balancer waits. See doc/formats/objects.md.
+Segments are verified concurrently with the client's permissions, once per object. Segments that a filter supplies (the
+SEGMENTS key of http/environ.py) are not verified.
+
+Verifying a thousand segments on a busy cluster can exceed a load balancer's timeout. With heartbeat=on, the response
+therefore starts immediately, and the actual status is in the report at its end. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -37,13 +38,13 @@ from objstore.runtime.several import several
 
 _log = logging.getLogger("objstore.slo")
 _ROOT = "upload"
-_ANSWER_BYTES = 65536
+_RESPONSE_BYTES = 65536
 _PART_TYPE = "application/octet-stream"
 
 
 @dataclass(frozen=True, slots=True)
-class _Found:
-    """What a HEAD of a segment's object told; problem: why it cannot be a segment."""
+class _SegmentInfo:
+    """The result of a HEAD of a segment. `problem` is the reason why the object cannot be a segment, or ''."""
 
     size: int = 0
     etag: str = ""
@@ -52,12 +53,12 @@ class _Found:
     is_manifest: bool = False
     problem: str = ""
     is_ours: bool = False
-    """The problem is the cluster's: a retry may work."""
+    """Whether the problem is a failure of the cluster, so that a retry may succeed."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Outcome:
-    """What a PUT came to."""
+    """The result of a manifest PUT."""
 
     status: int
     headers: list[tuple[str, str]]
@@ -75,7 +76,7 @@ class SloPut:
         own_name = f"/{path.container}/{path.obj}"
         assert path.account is not None and path.container is not None
         infos: InfoService = environ[keys.INFO]
-        # Before anything is read or looked at: a thousand questions for an anonymous request are a thousand too many.
+        # Authorize first, so that an anonymous request cannot cause a thousand subrequests.
         denied = denial(request, infos.container(environ, path.account, path.container).write_acl)
         if denied is not None:
             return denied(environ, start_response)
@@ -86,7 +87,7 @@ class SloPut:
             return (stored.body,)
         try:
             body = self._manifest_body(request)
-            wanted = parse(body, own_name, self._settings.max_manifest_segments)
+            requested = parse(body, own_name, self._settings.max_manifest_segments)
         except (BodyTooLarge, TooManySegments) as error:
             return page(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, str(error))(environ, start_response)
         except NotAManifest as error:
@@ -99,7 +100,7 @@ class SloPut:
         type_ = report_type(environ) or TEXT
 
         def store() -> _Outcome:
-            return self._store(environ, path, wanted)
+            return self._store(environ, path, requested)
 
         if is_true(request.query.get("heartbeat")):
             start_response(status_line(HTTPStatus.ACCEPTED), [("Content-Type", type_)])
@@ -116,26 +117,26 @@ class SloPut:
         return (outcome.body,)
 
     def _manifest_body(self, request: Request) -> bytes:
-        """Raises BodyTooLarge, _NoLength."""
-        most = self._settings.max_manifest_size
+        """Reads the request body. Raises BodyTooLarge or _NoLength."""
+        limit = self._settings.max_manifest_size
         length = request.content_length
         if length is None and not request.is_chunked:
             raise _NoLength
-        if length is not None and length > most:
-            raise BodyTooLarge(most)
-        body = request.body.read(most + 1 if length is None else length)
-        if len(body) > most:
-            raise BodyTooLarge(most)
+        if length is not None and length > limit:
+            raise BodyTooLarge(limit)
+        body = request.body.read(limit + 1 if length is None else length)
+        if len(body) > limit:
+            raise BodyTooLarge(limit)
         return body
 
-    def _store(self, environ: Environ, path: ClientPath, wanted: Sequence[WantedSegment]) -> _Outcome:
-        names = list(dict.fromkeys(segment.name for segment in wanted if segment.data is None))
-        looks = several(self._settings.concurrency, lambda name: self._look(environ, path, name), names)
-        found = dict(zip(names, looks, strict=True))
+    def _store(self, environ: Environ, path: ClientPath, requested: Sequence[WantedSegment]) -> _Outcome:
+        names = list(dict.fromkeys(segment.name for segment in requested if segment.data is None))
+        heads = several(self._settings.concurrency, lambda name: self._head(environ, path, name), names)
+        found = dict(zip(names, heads, strict=True))
         segments: list[Segment] = []
         failures: list[tuple[str, str]] = []
         is_ours = True
-        for entry in wanted:
+        for entry in requested:
             if entry.data is not None:
                 segments.append(Segment(data=entry.data))
                 continue
@@ -151,30 +152,32 @@ class SloPut:
             return _Outcome(status, [], b"", list(dict.fromkeys(failures)))
         return self._put(environ, Manifest(segments))
 
-    def _look(self, environ: Environ, path: ClientPath, name: str) -> _Found:
+    def _head(self, environ: Environ, path: ClientPath, name: str) -> _SegmentInfo:
         name = wsgi_of(f"/{path.version}/{path.account}{name}")
         child = child_environ(environ, "HEAD", name, source="SLO", authorized=bool(environ.get(keys.SYNCED)))
-        answer = call(self._app, child)
-        answer.discard()
-        if not answer.is_success:
-            return _Found(problem=answer.status_line, is_ours=answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR)
-        headers = answer.headers
+        response = call(self._app, child)
+        response.discard()
+        if not response.is_success:
+            return _SegmentInfo(
+                problem=response.status_line, is_ours=response.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+            )
+        headers = response.headers
         size, etag = headers.get("content-length", ""), headers.get("etag", "")
-        has_sub = is_manifest(answer.header_list)
+        has_sub = is_manifest(response.header_list)
         if has_sub:
             size, etag = headers.get(SLO_SIZE, ""), headers.get(SLO_ETAG, "")
             if not (size and etag):
-                size, etag = self._measured(child)
+                size, etag = self._measure(child)
         if not (size.isascii() and size.isdigit()):
-            return _Found(problem="its size is not known", is_ours=True)
-        return _Found(
+            return _SegmentInfo(problem="its size is not known", is_ours=True)
+        return _SegmentInfo(
             int(size), etag.strip('"'), without_bytes(headers.get("content-type", "")), _modified(headers), has_sub
         )
 
-    def _measured(self, child: Environ) -> tuple[str, str]:
-        """Size and ETag of an old manifest that does not say them beside it."""
-        answer = call(self._app, {**child, "REQUEST_METHOD": "GET"})
-        manifest = Manifest.load(answer.read(self._settings.max_manifest_size * 8))
+    def _measure(self, child: Environ) -> tuple[str, str]:
+        """Returns (size, ETag) of an old manifest that does not store them in its metadata."""
+        response = call(self._app, {**child, "REQUEST_METHOD": "GET"})
+        manifest = Manifest.load(response.read(self._settings.max_manifest_size * 8))
         return str(manifest.size), manifest.etag
 
     def _put(self, environ: Environ, manifest: Manifest) -> _Outcome:
@@ -200,31 +203,31 @@ class SloPut:
             (OVERRIDE_ETAG, joined(stored_etag, {**row_parameters, "slo_etag": etag})),
         ):
             environ[environ_key(name)] = value
-        answer = call(self._app, environ)
-        headers = answer.header_list
-        if answer.is_success:
+        response = call(self._app, environ)
+        headers = response.header_list
+        if response.is_success:
             headers = [(name, f'"{etag}"' if name.lower() == "etag" else value) for name, value in headers]
-        return _Outcome(answer.status, headers, answer.read(_ANSWER_BYTES))
+        return _Outcome(response.status, headers, response.read(_RESPONSE_BYTES))
 
 
 class _NoLength(Exception):
     pass
 
 
-def _segment(wanted: WantedSegment, found: _Found) -> Segment | list[str]:
-    """The segment as it will be stored, or what does not fit."""
+def _segment(requested: WantedSegment, found: _SegmentInfo) -> Segment | list[str]:
+    """Returns the segment to store, or the list of mismatches."""
     if found.problem:
         return [found.problem]
     if found.size < SEGMENT_BYTES_MIN:
         return [f"Too Small; each segment must be at least {SEGMENT_BYTES_MIN} byte."]
     problems = []
-    if wanted.size is not None and wanted.size != found.size:
+    if requested.size is not None and requested.size != found.size:
         problems.append("Size Mismatch")
-    if wanted.etag is not None and wanted.etag != found.etag:
+    if requested.etag is not None and requested.etag != found.etag:
         problems.append("Etag Mismatch")
     span = None
-    if wanted.range is not None and not problems:
-        spans = ranges.resolve((wanted.range,), found.size)
+    if requested.range is not None and not problems:
+        spans = ranges.resolve((requested.range,), found.size)
         if not spans:
             problems.append("Unsatisfiable Range")
         elif spans[0].size != found.size:
@@ -232,7 +235,7 @@ def _segment(wanted: WantedSegment, found: _Found) -> Segment | list[str]:
     if problems:
         return problems
     return Segment(
-        wanted.name, found.etag, found.size, found.content_type, found.last_modified, span, found.is_manifest
+        requested.name, found.etag, found.size, found.content_type, found.last_modified, span, found.is_manifest
     )
 
 
@@ -258,11 +261,11 @@ def _from_page(response: Response) -> _Outcome:
 
 
 def _report(store: Callable[[], _Outcome]) -> Report:
-    """What a PUT with a heartbeat came to, whatever that is."""
+    """Runs a PUT with a heartbeat and returns its report, even if it raises an exception."""
     report = Report(_ROOT)
     try:
         outcome = store()
-    except Exception as error:  # The request boundary: 202 has been sent, and catch_errors is past.
+    except Exception as error:  # The 202 has been sent, so the catch_errors filter can no longer handle this.
         response = error_response(error)
         if response is None:
             _log.exception("a manifest could not be stored")

@@ -1,9 +1,10 @@
-"""GET and HEAD of static large objects: the manifest, or what its segments make.
+"""GET and HEAD of static large objects, which return either the joined segments or the manifest itself.
 
-A GET goes down as it came; only when the answer turns out to be a manifest is anything done here. A HEAD, a 304 and a
-412 need no manifest, because its ETag and size stand beside it in system metadata. What is cut by a Range (from a
-server that does not know that manifests are sent whole), and what has no such metadata, is read again.
-See doc/formats/objects.md.
+A GET is forwarded first, and is only handled here if the response turns out to be a manifest. A HEAD, a 304 and a 412
+do not need the manifest's body, because the ETag and size are in its system metadata.
+
+The manifest is read again if it lacks that metadata, or if an object server applied Range to it because the server does
+not know that manifests are sent whole. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -38,14 +39,14 @@ from objstore.middleware.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSet
 _UNCONDITIONAL = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED)
 _PART_NUMBER = "part-number"
 REMEMBERED_MAX = 100
-"""Manifests of parts: some 50 KB each."""
+"""The number of cached nested manifests of multipart uploads. Each takes about 50 KB."""
 
 
 class SloRead:
     def __init__(self, app: WSGIApp, settings: SloSettings) -> None:
         self._app = app
         self._settings = settings
-        self._of_parts: dict[tuple[str, str], Manifest] = {}
+        self._part_manifests: dict[tuple[str, str], Manifest] = {}
 
     def __call__(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         query = environ.get("QUERY_STRING", "")
@@ -60,37 +61,37 @@ class SloRead:
                     why = "part-number must be a whole number from 1, and no Range may be asked for beside it."
                     return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
         ask_for_manifests(environ, whole=part is not None)
-        answer = call(self._app, environ)
-        if not is_manifest(answer.header_list):
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        response = self._answer(environ, path, answer, part)
+        result = call(self._app, environ)
+        if not is_manifest(result.header_list):
+            start_response(result.status_line, result.header_list)
+            return result.body
+        response = self._respond(environ, path, result, part)
         return response(environ, start_response)
 
-    def _answer(self, environ: Environ, path: ClientPath, answer: SubResponse, part: int | None) -> Response:
-        headers = answer.headers
+    def _respond(self, environ: Environ, path: ClientPath, result: SubResponse, part: int | None) -> Response:
+        headers = result.headers
         etag, size = headers.get(SLO_ETAG), headers.get(SLO_SIZE, "")
         if etag and size.isdigit():
-            if answer.status in _UNCONDITIONAL:
-                answer.discard()
-                return Response(answer.status, {**shown(headers, etag), "content-length": "0"})
-            if environ["REQUEST_METHOD"] == "HEAD" and answer.status == HTTPStatus.OK and part is None:
-                answer.discard()
+            if result.status in _UNCONDITIONAL:
+                result.discard()
+                return Response(result.status, {**shown(headers, etag), "content-length": "0"})
+            if environ["REQUEST_METHOD"] == "HEAD" and result.status == HTTPStatus.OK and part is None:
+                result.discard()
                 return Response(HTTPStatus.OK, {**shown(headers, etag), "content-length": size})
-        if answer.status != HTTPStatus.OK or environ["REQUEST_METHOD"] == "HEAD":
-            answer.discard()
-            answer = call(self._app, plain_get(environ))
-            if answer.status != HTTPStatus.OK or not is_manifest(answer.header_list):
-                return _as_it_came(answer)
+        if result.status != HTTPStatus.OK or environ["REQUEST_METHOD"] == "HEAD":
+            result.discard()
+            result = call(self._app, plain_get(environ))
+            if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
+                return _unchanged(result)
         try:
-            manifest = Manifest.load(answer.read(STORED_BYTES_MAX))
+            manifest = Manifest.load(result.read(STORED_BYTES_MAX))
         except BrokenManifest as error:
             return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))
-        large = self._large(environ, path, answer, manifest)
-        refused = None if etag and answer.headers.get(SLO_ETAG) == etag else condition_failure(environ, large)
+        large = self._large(environ, path, result, manifest)
+        refused = None if etag and result.headers.get(SLO_ETAG) == etag else condition_failure(environ, large)
         if part is not None and refused is None:
             try:
-                return self._part(environ, path, answer, large, manifest, part)
+                return self._part(environ, path, result, large, manifest, part)
             except SegmentFailed as error:
                 refused = conflict(error)
         response = refused or self._body(environ, large)
@@ -100,15 +101,15 @@ class SloRead:
         self,
         environ: Environ,
         path: ClientPath,
-        answer: SubResponse,
+        result: SubResponse,
         large: LargeObject,
         manifest: Manifest,
         number: int,
     ) -> Response:
-        """One part, counted from 1. Raises SegmentFailed."""
-        count, _, together = answer.headers.get(PARTS, "").partition("/")
+        """Returns the response for one part, counted from 1. Raises SegmentFailed."""
+        count, _, together = result.headers.get(PARTS, "").partition("/")
         if together.isdigit():
-            root = f"/{path.version}/{account_of(answer, path)}"
+            root = f"/{path.version}/{account_of(result, path)}"
             span = self._joined_part(environ, root, manifest, number, int(together)) if number <= int(count) else None
         else:
             count, span = str(len(manifest.segments)), manifest.part(number)
@@ -118,7 +119,7 @@ class SloRead:
         return partial(large, (span,) if span else ())
 
     def _joined_part(self, environ: Environ, root: str, manifest: Manifest, number: int, together: int) -> Span | None:
-        """A part that a manifest within this one names. together: parts of each of those. Raises SegmentFailed."""
+        """Returns the span of a part in a nested manifest, each of which has `together` parts. Raises SegmentFailed."""
         index, within = divmod(number - 1, together)
         place = manifest.part(index + 1)
         if place is None:
@@ -134,25 +135,26 @@ class SloRead:
         spans = asked_spans(environ, large)
         return whole(large) if spans is None else partial(large, spans)
 
-    def _large(self, environ: Environ, path: ClientPath, answer: SubResponse, manifest: Manifest) -> LargeObject:
-        etag = answer.headers.get(SLO_ETAG) or manifest.etag
+    def _large(self, environ: Environ, path: ClientPath, result: SubResponse, manifest: Manifest) -> LargeObject:
+        etag = result.headers.get(SLO_ETAG) or manifest.etag
         source = SegmentSource(self._app, environ, "SLO")
         settings = self._settings
-        pace = Pace(
+        rate_limiter = Pace(
             settings.rate_limit_under_size, settings.rate_limit_after_segment, settings.rate_limit_segments_per_sec
         )
-        root = f"/{path.version}/{account_of(answer, path)}"
+        root = f"/{path.version}/{account_of(result, path)}"
         return LargeObject(
-            shown(answer.headers, etag),
-            meant_etag(environ, answer.headers) or etag,
+            shown(result.headers, etag),
+            meant_etag(environ, result.headers) or etag,
             manifest.size,
             lambda span: self._parts(source, root, manifest, span, 1),
             source,
-            pace,
+            rate_limiter,
         )
 
     def _parts(self, source: SegmentSource, root: str, manifest: Manifest, span: Span, depth: int) -> Iterator[Part]:
-        """root: /version/account of the segments. Manifests among them are read when their turn comes."""
+        """Yields the parts of a span. `root` is /version/account of the segments. Nested manifests are read on
+        demand."""
         for segment, used in manifest.cut(span):
             if segment.data is not None:
                 yield segment.data[used.start : used.stop]
@@ -167,26 +169,27 @@ class SloRead:
             yield from self._parts(source, root, inner, used, depth + 1)
 
     def _inner(self, source: SegmentSource, path: str, etag: str) -> Manifest:
-        """A manifest that is a segment. Raises SegmentFailed unless it is the one that was meant.
+        """Returns a nested manifest. Raises SegmentFailed unless it has the expected ETag.
 
-        Those of an upload's parts are remembered: they never change, whoever reads the object may read them, and many
-        ranges are read one after the other."""
+        The nested manifests of multipart uploads are cached. They never change, every reader of the object may read
+        them, and clients often read many ranges in succession.
+        """
         if not is_behind_a_bucket(path):
             return self._read_inner(source, path, etag)
-        known = self._of_parts.pop((path, etag), None) or self._read_inner(source, path, etag)
-        if len(self._of_parts) >= REMEMBERED_MAX:
-            self._of_parts.pop(next(iter(self._of_parts)), None)
-        self._of_parts[path, etag] = known
+        known = self._part_manifests.pop((path, etag), None) or self._read_inner(source, path, etag)
+        if len(self._part_manifests) >= REMEMBERED_MAX:
+            self._part_manifests.pop(next(iter(self._part_manifests)), None)
+        self._part_manifests[path, etag] = known
         return known
 
     def _read_inner(self, source: SegmentSource, path: str, etag: str) -> Manifest:
-        """Raises SegmentFailed."""
-        answer = source.get(path)
-        if answer.status != HTTPStatus.OK or not is_manifest(answer.header_list):
-            answer.close()
-            raise SegmentFailed(path, f"answered with {answer.status_line}, expected a manifest")
+        """Fetches and verifies a nested manifest. Raises SegmentFailed."""
+        result = source.get(path)
+        if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
+            result.close()
+            raise SegmentFailed(path, f"answered with {result.status_line}, expected a manifest")
         try:
-            manifest = Manifest.load(answer.read(STORED_BYTES_MAX))
+            manifest = Manifest.load(result.read(STORED_BYTES_MAX))
         except BrokenManifest as error:
             raise SegmentFailed(path, str(error)) from None
         if manifest.etag != etag:
@@ -194,26 +197,26 @@ class SloRead:
         return manifest
 
     def _manifest(self, environ: Environ, start_response: StartResponse, *, is_raw: bool) -> Iterable[bytes]:
-        """The manifest itself: as stored, or in the form in which it can be PUT again."""
+        """Responds with the manifest itself, either as stored or in the form that a PUT accepts."""
         method = environ["REQUEST_METHOD"]
         if is_raw:
-            environ["REQUEST_METHOD"] = "GET"  # The length of that form is known only when it is made.
+            environ["REQUEST_METHOD"] = "GET"  # The length of the raw form is only known once it has been built.
             ask_for_manifests(environ, whole=True)
-        answer = call(self._app, environ)
+        result = call(self._app, environ)
         environ["REQUEST_METHOD"] = method
-        if not is_manifest(answer.header_list):
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        headers = {name: value for name, value in shown(answer.headers, "").items() if name != "x-manifest-etag"}
-        headers["etag"] = answer.headers.get("etag", "")
-        if not is_raw or answer.status != HTTPStatus.OK:
-            headers["content-length"] = answer.headers.get("content-length", "0")
-            if "content-range" in answer.headers:
-                headers["content-range"] = answer.headers["content-range"]
+        if not is_manifest(result.header_list):
+            start_response(result.status_line, result.header_list)
+            return result.body
+        headers = {name: value for name, value in shown(result.headers, "").items() if name != "x-manifest-etag"}
+        headers["etag"] = result.headers.get("etag", "")
+        if not is_raw or result.status != HTTPStatus.OK:
+            headers["content-length"] = result.headers.get("content-length", "0")
+            if "content-range" in result.headers:
+                headers["content-range"] = result.headers["content-range"]
             headers["content-type"] = JSON
-            return Response(answer.status, headers, answer.body)(environ, start_response)
+            return Response(result.status, headers, result.body)(environ, start_response)
         try:
-            body = Manifest.load(answer.read(STORED_BYTES_MAX)).dump_raw()
+            body = Manifest.load(result.read(STORED_BYTES_MAX)).dump_raw()
         except BrokenManifest as error:
             return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))(environ, start_response)
         headers["etag"] = hashlib.md5(body, usedforsecurity=False).hexdigest()
@@ -227,8 +230,8 @@ def _part_number(text: str) -> int | None:
     return int(text) or None
 
 
-def _as_it_came(answer: SubResponse) -> Response:
-    return Response(answer.status, answer.headers, answer.body)
+def _unchanged(result: SubResponse) -> Response:
+    return Response(result.status, result.headers, result.body)
 
 
 def _head_of(large: LargeObject, span: Span | None) -> Response:

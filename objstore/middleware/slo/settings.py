@@ -1,4 +1,4 @@
-"""Settings of [filter:slo]."""
+"""The options of [filter:slo]."""
 
 from __future__ import annotations
 
@@ -22,6 +22,6 @@ class SloSettings(Settings):
 
 SEGMENT_BYTES_MIN = 1
 STORED_BYTES_MAX = 64 << 20
-"""Of a stored manifest: names, types and dates make it longer than what the client sent, but never so long."""
+"""The limit on a stored manifest. Names, types and dates make it larger than the client's, but never this large."""
 DEPTH_MAX = 10
-"""Manifests within manifests."""
+"""The maximum nesting depth of manifests."""

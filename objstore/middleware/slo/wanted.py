@@ -1,8 +1,8 @@
-"""The manifest that a client PUTs: parsed and checked as far as that goes without asking for a segment. Pure.
+"""The parser for the manifest that a client PUTs. It performs all checks that need no request for a segment.
 
     [{"path": "/c/o", "etag": "…", "size_bytes": 5, "range": "0-3"}, {"data": "<base64>"}, …]
 
-etag, size_bytes and range may be missing or null; a segment is a path or data.
+Each entry has either a path or inline data. etag, size_bytes and range may be absent or null.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _VALUES_PER_ENTRY = 10
 
 
 class NotAManifest(DomainError):
-    """The body is no JSON list."""
+    """The body is not a non-empty JSON list."""
 
 
 class TooManySegments(DomainError):
@@ -38,7 +38,7 @@ class TooManySegments(DomainError):
 
 
 class BadEntries(DomainError):
-    """Entries that can never be right. problems: a sentence for each, with its index."""
+    """Some entries are invalid. `problems` has a message for each, with its index."""
 
     def __init__(self, problems: list[str]) -> None:
         super().__init__("; ".join(problems))
@@ -47,7 +47,8 @@ class BadEntries(DomainError):
 
 @dataclass(frozen=True, slots=True)
 class WantedSegment:
-    """An object of the account (name: /container/object, text), or data of its own."""
+    """An entry of the client's manifest: an object in the account (`name` is /container/object, as text), or inline
+    data."""
 
     name: str = ""
     etag: str | None = None
@@ -57,7 +58,11 @@ class WantedSegment:
 
 
 def parse(body: bytes, own_name: str, most: int) -> list[WantedSegment]:
-    """own_name: /container/object of the manifest itself. Raises NotAManifest, TooManySegments or BadEntries."""
+    """Parses a client's manifest. Raises NotAManifest, TooManySegments or BadEntries.
+
+    own_name: /container/object of the manifest itself.
+    most: The maximum number of segments, excluding inline data.
+    """
     try:
         text = body.decode(json.detect_encoding(body), "surrogatepass")
         if _has_more_values(text, most * _ENTRIES_PER_SEGMENT * _VALUES_PER_ENTRY):
@@ -74,22 +79,22 @@ def parse(body: bytes, own_name: str, most: int) -> list[WantedSegment]:
     if len(entries) > most * _ENTRIES_PER_SEGMENT:
         raise TooManySegments(most * _ENTRIES_PER_SEGMENT, "segments, inline data included,")
     problems: list[str] = []
-    wanted = []
+    segments = []
     for index, entry in enumerate(entries):
         found = _segment(entry, own_name)
         if isinstance(found, str):
             problems.append(f"Index {index}: {found}")
         else:
-            wanted.append(found)
-    if not problems and all(segment.data is not None for segment in wanted):
+            segments.append(found)
+    if not problems and all(segment.data is not None for segment in segments):
         problems.append("Inline data segments require at least one object-backed segment.")
     if problems:
         raise BadEntries(problems)
-    return wanted
+    return segments
 
 
 def _has_more_values(text: str, most: int) -> bool:
-    """Whether JSON text has more than `most` strings, or more than `most` arrays, objects and commas.
+    """Returns whether JSON text has more than `most` strings, or more than `most` arrays, objects and commas.
 
     json.loads() cannot be interrupted, and 8 MiB of `[],` would become 200 MiB of lists.
     """
@@ -101,7 +106,7 @@ def _has_more_values(text: str, most: int) -> bool:
 
 
 def _segment(entry: Any, own_name: str) -> WantedSegment | str:
-    """A segment, or what is wrong with the entry."""
+    """Returns the segment for an entry, or a message that states why the entry is invalid."""
     if not isinstance(entry, dict):
         return "not a JSON object"
     if "data" in entry:
@@ -138,7 +143,7 @@ def _inline(entry: dict[str, Any]) -> WantedSegment | str:
 
 
 def _name(path: Any) -> str:
-    """/container/object, or ''."""
+    """Normalizes a path to /container/object. Returns '' if it is invalid."""
     if not isinstance(path, str) or len(path) > _PATH_CHARACTERS_MAX:
         return ""
     name = "/" + path.lstrip("/")

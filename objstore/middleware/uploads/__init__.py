@@ -1,1 +1,1 @@
-"""What S3's multipart uploads leave behind a bucket: a hidden container, and parts that go when no object needs it."""
+"""The hidden container that holds a bucket's S3 multipart uploads, and the deletion of parts that no object needs."""

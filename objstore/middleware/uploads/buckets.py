@@ -1,7 +1,7 @@
-"""Buckets with uploads: what lies behind them, and what becomes of it when an object or the bucket goes.
+"""Access to a bucket's hidden container of multipart uploads, and its cleanup when an object or the bucket is deleted.
 
-Stands right below the filter for large objects, so that it sees the stored manifests of both APIs' requests. A bucket
-without uploads is known by its cached facts, and nothing is done for it.
+This code runs directly below the slo filter, so that it sees the stored manifests for requests of both APIs. A bucket
+without uploads is recognized from its cached container info and needs no further work.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ _FLAG = f"x-container-sysmeta-{BUCKET_FLAG}"
 
 
 class BucketUploads:
-    """app: the pipeline below."""
+    """The handler for buckets that have multipart uploads. `app` is the rest of the pipeline."""
 
     def __init__(self, app: WSGIApp) -> None:
         self._app = app
-        self._leftovers = Leftovers(app)
+        self._cleanup = Leftovers(app)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         method = environ["REQUEST_METHOD"]
@@ -44,14 +44,14 @@ class BucketUploads:
         if path is None or path.container is None:
             return self._app(environ, start_response)
         if hidden is None and path.obj is not None and method not in ("PUT", "DELETE"):
-            return self._app(environ, start_response)  # Most requests: to read an object.
+            return self._app(environ, start_response)  # The common case: an object read.
         if is_reserved(path.container):
-            return self._behind_by_name(environ, start_response, path, method)
+            return self._system_request(environ, start_response, path, method)
         if hidden is None and path.obj is None and method in ("GET", "HEAD"):
             return self._app(environ, self._with_all_bytes(environ, start_response, path))
         info = self._info(environ, path)
         if hidden is not None:
-            return self._behind(environ, start_response, path, info, hidden)
+            return self._forward_to_hidden(environ, start_response, path, info, hidden)
         if info.sysmeta.get(BUCKET_FLAG):
             if path.obj is None:
                 if method == "DELETE":
@@ -65,22 +65,25 @@ class BucketUploads:
         infos: InfoService = environ[keys.INFO]
         return infos.container(environ, path.account, path.container)
 
-    # What lies behind
+    # The hidden container
 
-    def _behind_by_name(
+    def _system_request(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, method: str
     ) -> Iterable[bytes]:
-        """A request of the system's own. A DELETE of an upload takes its parts along, unless an object needs them."""
+        """Handles a system request for a reserved container.
+
+        A DELETE of an upload also deletes its parts, unless an object needs them.
+        """
         bucket = bucket_of(path.container or "")
         if method != "DELETE" or bucket is None or path.obj is None or parse_upload(path.obj) is None:
             return self._app(environ, start_response)
         path = path._replace(container=bucket)
-        return self._leftovers.end(environ, path, self._info(environ, path), path.obj or "")(environ, start_response)
+        return self._cleanup.end(environ, path, self._info(environ, path), path.obj or "")(environ, start_response)
 
-    def _behind(
+    def _forward_to_hidden(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, hidden: Hidden
     ) -> Iterable[bytes]:
-        """A request of S3's, for who may write to the bucket, or list it."""
+        """Handles an S3 request for the hidden container. It needs permission to write to the bucket, or to list it."""
         is_list = path.obj is None and environ["REQUEST_METHOD"] == "GET"
         refused = denial(Request(environ), info.read_acl if is_list else info.write_acl, info)
         if refused is None and environ["REQUEST_METHOD"] == "PUT" and not info.sysmeta.get(BUCKET_FLAG):
@@ -88,7 +91,7 @@ class BucketUploads:
         if refused is not None:
             return refused(environ, start_response)
         if hidden.takes_parts:
-            return self._leftovers.end(environ, path, info, hidden.name)(environ, start_response)
+            return self._cleanup.end(environ, path, info, hidden.name)(environ, start_response)
         place = f"/{path.version}/{path.account}/{hidden_container(path.container or '')}"
         child = {
             **environ,
@@ -102,22 +105,22 @@ class BucketUploads:
         return self._app(child, start_response)
 
     def _prepare(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> Response | None:
-        """Make the hidden container, then say so; why that was not possible."""
+        """Creates the hidden container and then flags the bucket. Returns an error response if either step fails."""
         hidden = _hidden_path(path)
-        made = call(self._app, internal(environ, "PUT", hidden, **{POLICY_INDEX: str(info.policy_index)}))
-        made.discard()
-        if made.is_success:
+        created = call(self._app, internal(environ, "PUT", hidden, **{POLICY_INDEX: str(info.policy_index)}))
+        created.discard()
+        if created.is_success:
             bucket = wsgi_of(f"/{path.version}/{path.account}/{path.container}")
-            said = call(self._app, internal(environ, "POST", bucket, **{_FLAG: "true"}))
-            said.discard()
-            if said.is_success:
+            flagged = call(self._app, internal(environ, "POST", bucket, **{_FLAG: "true"}))
+            flagged.discard()
+            if flagged.is_success:
                 return None
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, "The container for uploads could not be made; please try again.")
 
     # The bucket itself
 
     def _with_all_bytes(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> StartResponse:
-        """start_response that counts the parts' bytes as the bucket's."""
+        """Wraps start_response to add the size of the parts to the bucket's bytes used."""
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: object) -> object:
             if any(name.lower() == _FLAG for name, _ in headers):
@@ -131,37 +134,37 @@ class BucketUploads:
         return start
 
     def _delete_bucket(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """Uploads that go on do not keep a bucket, as with S3: they end with it."""
-        answer = call(self._app, environ)
-        if answer.is_success:
+        """Deletes a bucket and aborts its uploads. As in S3, uploads in progress do not prevent the deletion."""
+        response = call(self._app, environ)
+        if response.is_success:
             try:
-                self._leftovers.clear(environ, path)
+                self._cleanup.clear(environ, path)
             except Unlisted as error:
                 _log.warning("bucket=%r: its uploads are left behind: %s", environ["PATH_INFO"], error)
-        start_response(answer.status_line, answer.header_list)
-        return answer.body
+        start_response(response.status_line, response.header_list)
+        return response.body
 
-    # Its objects
+    # The bucket's objects
 
     def _replace(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
-        """A PUT or DELETE: the parts of what it takes the place of go after it."""
+        """Forwards a PUT or DELETE, and then releases the parts of the object that it replaced."""
         if is_enabled(info) and not asked_id(environ):
-            return self._app(environ, start_response)  # What was there stays, as a version.
-        before = self._leftovers.made_by(environ, has_versions=bool(info.sysmeta.get("versions-container")))
-        answer = call(self._app, environ)
-        if before is not None and answer.is_success:
+            return self._app(environ, start_response)  # The old object remains as a version.
+        before = self._cleanup.made_by(environ, has_versions=bool(info.sysmeta.get("versions-container")))
+        response = call(self._app, environ)
+        if before is not None and response.is_success:
             try:
-                self._leftovers.release(environ, path, info, before)
+                self._cleanup.release(environ, path, info, before)
             except (Unsure, Unlisted) as error:
                 _log.warning("path=%r upload=%s: its parts stay: %s", environ["PATH_INFO"], before.upload, error)
-        start_response(answer.status_line, answer.header_list)
-        return answer.body
+        start_response(response.status_line, response.header_list)
+        return response.body
 
 
 def bytes_behind(environ: Environ, path: ClientPath, *, fresh: bool) -> int:
-    """What the uploads of a bucket hold, and the parts of its objects."""
+    """Returns the size of a bucket's uploads in progress and of the parts of its objects."""
     assert path.account is not None and path.container is not None
     infos: InfoService = environ[keys.INFO]
     return infos.container(environ, path.account, hidden_container(path.container), fresh=fresh).bytes_used

@@ -1,9 +1,11 @@
-"""Parts of uploads that no object needs any more, and what decides that.
+"""The deletion of multipart upload parts that no object needs any more.
 
-An object that an upload made says which one. It may be the current one under its key, or a version; manifests are never
-copied anywhere else, because no client can name a part. Each place is asked for its newest state, and the parts go only
-when all of them have answered that they do not need them. They are left to the expirer, which deletes them as they are
-now: a request that reads them may still end.
+An object that an upload created records the upload's id. The object can be the current one under its key, or a version.
+Manifests are never copied anywhere else, because no client can name a part.
+
+Each of these locations is read with X-Newest, and the parts are only deleted once all of them are confirmed not to need
+the parts. The parts are queued for the expirer, which deletes them in their current state, so that reads in progress
+can still finish.
 """
 
 from __future__ import annotations
@@ -42,19 +44,23 @@ from objstore.middleware.versioning.names import legacy_prefix, version_name, ve
 from objstore.runtime import green
 from objstore.runtime.several import several
 
-_AT_ONCE = 8
+_CONCURRENCY = 8
 COMMIT_S = 0.5
-"""So long may an object be on its way to the disks after its last look at the upload."""
+"""The time allowed for an object to reach the drives after its writer last checked that the upload exists."""
 _log = logging.getLogger("objstore.uploads")
 
 
 class Unsure(DomainError):
-    """Whether parts are needed cannot be found out now."""
+    """It cannot currently be determined whether an object needs the parts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Made:
-    """An object as the upload that made it knows it. etag: S3's, "" where that is not known. at: its timestamp."""
+    """An object that an upload created.
+
+    etag: The S3 ETag, or "" if it is unknown.
+    at: The object's timestamp.
+    """
 
     upload: str
     etag: str = ""
@@ -62,31 +68,37 @@ class Made:
 
 
 class Leftovers:
-    """app: the pipeline below the filter for large objects, which shows manifests as they are stored."""
+    """The cleanup of parts. `app` is the pipeline below the slo filter, which returns manifests as they are stored."""
 
     def __init__(self, app: WSGIApp) -> None:
         self._app = app
 
     def made_by(self, environ: Environ, *, has_versions: bool) -> Made | None:
-        """The upload whose object a PUT or DELETE takes the place of; None for any other object. has_versions: of the
-        bucket, which keeps all but the null one."""
+        """Returns the object that a PUT or DELETE would replace, or None unless a multipart upload created it.
+
+        has_versions: Whether the bucket has versions, in which case only the null version is replaced implicitly.
+        """
         version = requested_version(environ) or ("null" if has_versions else "")
         query = f"symlink=get&version-id={quoted(version)}" if version else "symlink=get"
-        answer = call(self._app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
-        answer.discard()
-        return _made(answer.headers) if answer.is_success else None
+        response = call(self._app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
+        response.discard()
+        return _uploaded_object(response.headers) if response.is_success else None
 
     def release(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: Made) -> bool:
-        """Have the parts of an upload deleted unless an object under the key of path needs them. Raises Unsure,
-        Unlisted."""
-        if self._user(environ, path, info, made) is not None:
+        """Deletes the parts of an upload and returns True, unless an object under the key in `path` needs them.
+
+        Raises PartUseUnknown or ListingFailed.
+        """
+        if self._object_using_parts(environ, path, info, made) is not None:
             return False
         self._remove(environ, path, made.upload)
         return True
 
     def end(self, environ: Environ, path: ClientPath, info: ContainerInfo, name: str) -> Response:
-        """DELETE of an upload with its parts. name: of core/uploads.upload_name. 409: an object needs them. What says
-        that an upload is complete need not be there."""
+        """Deletes an upload and its parts. Returns 409 if an object needs the parts.
+
+        name: The result of upload_name() in core/uploads.py. The record of a completed upload does not have to exist.
+        """
         parsed = parse_upload(name)
         assert parsed is not None and path.container is not None, name
         state, key, upload = parsed
@@ -96,107 +108,118 @@ class Leftovers:
         found.discard()
         if not found.is_success and (state is State.OPEN or found.status != HTTPStatus.NOT_FOUND):
             return plain(found.status)
-        made = _made(found.headers) or Made(upload)
+        uploaded = _uploaded_object(found.headers) or Made(upload)
         if state is State.OPEN:
-            return self._give_up(environ, path, info, made, record)
+            return self._abort(environ, path, info, uploaded, record)
         try:
-            if self._user(environ, path, info, made) is not None:
+            if self._object_using_parts(environ, path, info, uploaded) is not None:
                 return plain(HTTPStatus.CONFLICT, "An object needs the parts of this upload.")
             self._remove(environ, path, upload)
         except (Unsure, Unlisted) as error:
             _log.warning("path=%r upload=%s: it stays: %s", environ["PATH_INFO"], upload, error)
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Whether an object needs the parts is not known; try again.")
-        return plain(self._forget(environ, record))
+        return plain(self._delete_record(environ, record))
 
-    def _give_up(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: Made, record: str) -> Response:
-        """An upload that goes on. A client may still be completing it, whose own time has run out: so it is forgotten
-        first, which refuses whoever wants to store the object from then on, and its parts go when the one is done who
-        had looked just before."""
-        status = self._forget(environ, record)
+    def _abort(self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made, record: str) -> Response:
+        """Aborts an upload that is in progress.
+
+        A request to complete it may still be running after its client timed out. The upload's record is therefore
+        deleted first, which makes later attempts to store the object fail. The parts are deleted after a wait for any
+        writer that checked the record just before.
+        """
+        status = self._delete_record(environ, record)
         if status != HTTPStatus.NO_CONTENT:
             return plain(status)
         green.sleep(COMMIT_S)
         try:
-            user = self._user(environ, path, info, made)
-            if user is None:
-                self._remove(environ, path, made.upload)
+            owner = self._object_using_parts(environ, path, info, uploaded)
+            if owner is None:
+                self._remove(environ, path, uploaded.upload)
             else:
-                self._keep(environ, path, made.upload, user)
+                self._record_completion(environ, path, uploaded.upload, owner)
         except (Unsure, Unlisted) as error:
-            # The account-upload-reaper finds them.
-            _log.warning("path=%r upload=%s: its parts stay for a day: %s", environ["PATH_INFO"], made.upload, error)
+            # The account-upload-reaper deletes them later.
+            _log.warning(
+                "path=%r upload=%s: its parts stay for a day: %s", environ["PATH_INFO"], uploaded.upload, error
+            )
         return plain(status)
 
-    def _forget(self, environ: Environ, record: str) -> int:
-        """Remove what says that there is an upload; 204 when it is gone."""
+    def _delete_record(self, environ: Environ, record: str) -> int:
+        """Deletes the record of an upload. Returns 204 if the record is gone, or else the error status."""
         removed = call(self._app, internal(environ, "DELETE", record))
         removed.discard()
         is_gone = removed.is_success or removed.status == HTTPStatus.NOT_FOUND
         return HTTPStatus.NO_CONTENT if is_gone else removed.status
 
     def clear(self, environ: Environ, path: ClientPath) -> None:
-        """Of a bucket that is gone: everything behind it. Raises Unlisted."""
+        """Deletes the hidden container of a deleted bucket, with its contents. Raises ListingFailed."""
         hidden = hidden_container(path.container or "")
         names = [row["name"] for row in listed(self._app, environ, path, hidden, "")]
         uploads = {name: parsed[2] for name in names if (parsed := parse_upload(name)) is not None}
         known = set(uploads.values())
-        # At once: a bucket of the same name that is made next has none of them.
+        # Delete the records immediately, so that a new bucket of the same name does not inherit the uploads.
         self._delete_now(environ, path, hidden, list(uploads))
-        # The parts of others wait for the expirer already.
+        # The parts of other uploads are already queued for the expirer.
         self._delete_later(environ, path, hidden, [name for name in names if upload_of_part(name) in known])
         call(self._app, internal(environ, "DELETE", _path(path, hidden))).discard()
 
-    # Who needs the parts
+    # Finding objects that need the parts
 
-    def _user(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: Made) -> Made | None:
-        """An object that needs the parts. Raises Unsure, Unlisted."""
-        for container, name in self._places(environ, path, info, made):
-            answer = read_current(self._app, environ, _path(path, container, name), "HEAD")
-            answer.discard()
-            if answer.is_success:
-                found = _made(answer.headers)
-                if found is not None and found.upload == made.upload:
+    def _object_using_parts(
+        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made
+    ) -> Made | None:
+        """Returns an object that needs the parts, or None. Raises PartUseUnknown or ListingFailed."""
+        for container, name in self._locations(environ, path, info, uploaded):
+            response = read_current(self._app, environ, _path(path, container, name), "HEAD")
+            response.discard()
+            if response.is_success:
+                found = _uploaded_object(response.headers)
+                if found is not None and found.upload == uploaded.upload:
                     return found
-            elif answer.status != HTTPStatus.NOT_FOUND:
-                raise Unsure(f"/{container}/{name}: {answer.status_line}")
+            elif response.status != HTTPStatus.NOT_FOUND:
+                raise Unsure(f"/{container}/{name}: {response.status_line}")
         return None
 
-    def _places(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: Made) -> Iterator[tuple[str, str]]:
-        """(container, object) of everything that may need the parts: first the key, for what leaves it is a version
-        before that. Raises Unlisted."""
+    def _locations(
+        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made
+    ) -> Iterator[tuple[str, str]]:
+        """Yields (container, object) of every location that may need the parts. Raises ListingFailed.
+
+        The key comes first, because an object is stored as a version before it leaves its key.
+        """
         assert path.container is not None and path.obj is not None
         yield path.container, path.obj
         if info.sysmeta.get("versions-container"):
             kept, prefix = versions_container(path.container), f"\0{path.obj}\0"
-            own = version_name(path.obj, made.at) if made.at is not None else ""
+            own = version_name(path.obj, uploaded.at) if uploaded.at is not None else ""
         else:
             location = location_of(info)
             named = container_named(location[0]) if location is not None else None
             if named is None:
                 return
             kept, prefix = named, legacy_prefix(path.obj)
-            own = prefix + made.at.normal if made.at is not None else ""
+            own = prefix + uploaded.at.normal if uploaded.at is not None else ""
         if own:
-            yield kept, own  # Its row may come later than itself.
+            yield kept, own  # The version may exist before its listing row does.
         for row in listed(self._app, environ, path, kept, prefix):
             etag = split(row["hash"])[1].get("s3_etag", "").strip('"')
-            if etag and row["name"] != own and (not made.etag or etag == made.etag):
+            if etag and row["name"] != own and (not uploaded.etag or etag == uploaded.etag):
                 yield kept, row["name"]
 
     # Removal
 
-    def _keep(self, environ: Environ, path: ClientPath, upload: str, user: Made) -> None:
-        """Say that an upload is complete. Raises Unsure."""
+    def _record_completion(self, environ: Environ, path: ClientPath, upload: str, owner: Made) -> None:
+        """Records that an upload is complete. Raises PartUseUnknown."""
         assert path.container is not None and path.obj is not None
         record = _path(path, hidden_container(path.container), upload_name(State.DONE, path.obj, upload))
-        put = internal(environ, "PUT", record, **{UPLOAD_ID: upload, S3_ETAG: user.etag})
-        answer = call(self._app, put)
-        answer.discard()
-        if not answer.is_success:
-            raise Unsure(f"{record!r}: {answer.status_line}")
+        put = internal(environ, "PUT", record, **{UPLOAD_ID: upload, S3_ETAG: owner.etag})
+        response = call(self._app, put)
+        response.discard()
+        if not response.is_success:
+            raise Unsure(f"{record!r}: {response.status_line}")
 
     def _remove(self, environ: Environ, path: ClientPath, upload: str) -> None:
-        """The parts, and what says that the upload was completed. Raises Unlisted."""
+        """Deletes the parts and the record that the upload was completed. Raises ListingFailed."""
         assert path.container is not None and path.obj is not None
         hidden = hidden_container(path.container)
         if is_id(upload):
@@ -214,18 +237,18 @@ class Leftovers:
             self._delete_now(environ, path, container, names)
 
     def _delete_now(self, environ: Environ, path: ClientPath, container: str, names: Sequence[str]) -> None:
-        """Raises Unlisted when something may be left."""
+        """Deletes objects immediately. Raises ListingFailed if any may remain."""
 
         def delete(name: str) -> bool:
-            answer = call(self._app, internal(environ, "DELETE", _path(path, container, name)))
-            answer.discard()
-            return answer.is_success or answer.status == HTTPStatus.NOT_FOUND
+            response = call(self._app, internal(environ, "DELETE", _path(path, container, name)))
+            response.discard()
+            return response.is_success or response.status == HTTPStatus.NOT_FOUND
 
-        if not all(several(_AT_ONCE, delete, names)):
+        if not all(several(_CONCURRENCY, delete, names)):
             raise Unlisted(f"not all of {len(names)} objects of {container!r} could be deleted")
 
 
-def _made(headers: Mapping[str, str]) -> Made | None:
+def _uploaded_object(headers: Mapping[str, str]) -> Made | None:
     upload = headers.get(UPLOAD_ID)
     if not upload:
         return None

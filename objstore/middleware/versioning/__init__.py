@@ -1,1 +1,2 @@
-"""Versions of objects: the object versioning API and the older X-Versions-Location."""
+"""Object versions: the object versioning API, its S3 variant, and the older X-Versions-Location and
+X-History-Location."""

@@ -1,7 +1,7 @@
-"""Storing an object a second time, under another name, exactly as it is: data, metadata, links and manifests.
+"""System requests for versioning, mainly to store an exact copy of an object under another name.
 
-What is read is checked against its ETag by the server that stores it, so a copy is confirmed before anybody removes or
-replaces the original.
+A copy preserves data, metadata, symlinks and manifests. The object server verifies the copy against the original's
+ETag, so the copy is confirmed before the original is removed or replaced.
 """
 
 from __future__ import annotations
@@ -29,31 +29,35 @@ from objstore.wire.request import ALLOW_RESERVED
 SOURCE = "VW"
 _CONDITIONS = tuple(environ_key(name) for name in OF_WRITES)
 _ETAG_IS_AT = environ_key(ETAG_IS_AT)
-_OF_THE_ANSWER = frozenset(
+_NOT_COPIED = frozenset(
     {
         "accept-ranges", "content-length", "content-location", "content-range", "content-type", "date", "etag",
         "last-modified", "x-timestamp", "x-trans-id", "x-openstack-request-id", "x-put-timestamp",
         "x-object-sysmeta-objstore-crc32c", *LINK_HEADERS,
     }
 )  # fmt: skip
-_OF_CONDITIONS = {
+_WRITE_STATUS = {
     HTTPStatus.NOT_MODIFIED: HTTPStatus.PRECONDITION_FAILED,
     HTTPStatus.PRECONDITION_FAILED: HTTPStatus.PRECONDITION_FAILED,
-    # A link is there, to what the client may not read.
+    # The object is a symlink whose target the client may not read.
     HTTPStatus.UNAUTHORIZED: HTTPStatus.FORBIDDEN,
     HTTPStatus.FORBIDDEN: HTTPStatus.FORBIDDEN,
 }
-"""The answer to a write, by the status of the read that its conditions went with."""
-_PAGES_AT_MOST = 1000
+"""Maps the status of the read that evaluated a write's conditions to the status of the write."""
+_PAGES_MAX = 1000
 _META_BYTES_MAX = 1 << 16
 
 
 class Unlisted(Exception):
-    """What a container holds could not be found out, or not all of it."""
+    """A container could not be listed completely."""
 
 
 def internal(environ: Environ, method: str, path: str, query: str = "", **headers: str) -> Environ:
-    """A request of the system's own, authorized, to any name; a header x_timestamp=… is X-Timestamp. path: WSGI."""
+    """Returns a pre-authorized system request, which may use reserved names.
+
+    path: A WSGI string.
+    headers: Request headers, with underscores for hyphens. For example, x_timestamp sets X-Timestamp.
+    """
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     child = child_environ(
         environ, method, path, source=SOURCE, query=query, headers={ALLOW_RESERVED: "true", **named}, authorized=True
@@ -64,26 +68,29 @@ def internal(environ: Environ, method: str, path: str, query: str = "", **header
 
 
 def read_current(app: WSGIApp, environ: Environ, path: str, method: str = "GET") -> SubResponse:
-    """The newest object of a name; of a link the link itself."""
+    """Reads the newest copy of an object, without following a symlink."""
     return call(app, internal(environ, method, path, "symlink=get", x_newest="true"))
 
 
 def with_guard(app: WSGIApp, environ: Environ, *, is_linked: bool) -> Environ:
-    """A client's write whose conditions are asked by a read of what is current. is_linked: that may lie elsewhere, with
-    a link in its place; otherwise a link is an object like others."""
+    """Returns a client's write with its conditions replaced by a callback that evaluates them in a read.
+
+    is_linked: The current object may be a symlink to a version, which the read follows. Otherwise a symlink is treated
+    like any other object.
+    """
     conditions = {key: environ[key] for key in _CONDITIONS if key in environ}
     if not conditions:
         return environ
-    asked = {key: environ[key] for key in (*conditions, _ETAG_IS_AT) if key in environ}
+    forwarded = {key: environ[key] for key in (*conditions, _ETAG_IS_AT) if key in environ}
     others: BeforeCommit | None = environ.get(keys.CONDITION)
 
     def refusal() -> Response | None:
         query = "" if is_linked else "symlink=get"
-        answer = call(app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true") | asked)
-        answer.discard()
-        if answer.is_success or answer.status == HTTPStatus.NOT_FOUND:
+        response = call(app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true") | forwarded)
+        response.discard()
+        if response.is_success or response.status == HTTPStatus.NOT_FOUND:
             return None if others is None else others()
-        return page(_OF_CONDITIONS.get(answer.status, HTTPStatus.SERVICE_UNAVAILABLE))
+        return page(_WRITE_STATUS.get(response.status, HTTPStatus.SERVICE_UNAVAILABLE))
 
     return {key: value for key, value in environ.items() if key not in conditions} | {keys.CONDITION: refusal}
 
@@ -98,8 +105,13 @@ def store(
     is_null: bool = False,
     **headers: str,
 ) -> SubResponse:
-    """PUT what a GET (read_current) has found at `path`, and close it. The answer is read to its end. expires: the copy
-    goes when the original would have gone. is_null: it is the null version to S3."""
+    """Stores the object in `found`, a response from read_current(), at `path`, and closes `found`.
+
+    expires: The copy expires when the original would have.
+    is_null: The copy is the null version in S3.
+
+    Returns the response to the PUT, with its body already consumed.
+    """
     try:
         put = internal(environ, "PUT", path, **headers)
         carry(put, found)
@@ -107,25 +119,25 @@ def store(
             put.pop("HTTP_X_DELETE_AT", None)
         if is_null:
             mark_null(put, found.headers.get("etag", "").strip('"'))
-        answer = call(app, put)
-        answer.discard()
-        return answer
+        response = call(app, put)
+        response.discard()
+        return response
     finally:
         found.close()
 
 
 def mark_null(put: Environ, etag: str) -> None:
-    """Make what a PUT stores the null version to S3. etag: of the body."""
+    """Marks the object that a PUT stores as the null version in S3. `etag` is the ETag of its body."""
     row = environ_key(OVERRIDE_ETAG)
     put[environ_key(NULL_MARK)] = "true"
     put[row] = joined(put.get(row) or etag, [(NULL_PARAMETER, "true")])
 
 
 def carry(put: Environ, found: SubResponse) -> None:
-    """Give a PUT's environ the body and everything that says what the object is."""
+    """Copies the body and all metadata of an object into the environ of a PUT."""
     headers = found.headers
     for name, value in headers.items():
-        if name not in _OF_THE_ANSWER and not name.startswith("x-backend-"):
+        if name not in _NOT_COPIED and not name.startswith("x-backend-"):
             put.setdefault(environ_key(name), value)
     type_, separator, parameter = headers.get("content-type", "").partition(";swift_")
     put["CONTENT_TYPE"] = type_
@@ -137,7 +149,7 @@ def carry(put: Environ, found: SubResponse) -> None:
     length = int(headers.get("content-length", "0"))
     put["CONTENT_LENGTH"] = str(length)
     put["wsgi.input"] = IteratorInput(found.body, length) if length else BytesInput()
-    # It was let in once, perhaps by S3, which takes longer values than the cluster's limit.
+    # The metadata was accepted before, possibly through S3, which allows longer values than the cluster's limit.
     put[keys.META_VALUE_LENGTH] = _META_BYTES_MAX
     put["HTTP_ETAG"] = headers.get("etag", "").strip('"')
 
@@ -152,23 +164,27 @@ def listed(
     reverse: bool = False,
     page_rows: int = 0,
 ) -> Iterator[Row]:
-    """Rows of the objects in a container of the same account whose names begin so; none when it is not there.
-    page_rows: how many are asked for at once, 0 for as many as the server gives. Raises Unlisted."""
+    """Yields the rows with a prefix from a container in the same account. A missing container has no rows.
+
+    page_rows: The number of rows to request at a time, or 0 for the server's limit.
+
+    Raises ListingFailed.
+    """
     place = wsgi_of(f"/{path.version}/{path.account}/{container}")
     query = {"format": "json", "prefix": prefix, "reverse": str(reverse).lower()}
     if page_rows:
         query["limit"] = str(page_rows)
-    for _ in range(_PAGES_AT_MOST):
-        answer = call(app, internal(environ, "GET", place, urlencode(query, errors="surrogateescape")))
-        if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
-            answer.discard()
+    for _ in range(_PAGES_MAX):
+        response = call(app, internal(environ, "GET", place, urlencode(query, errors="surrogateescape")))
+        if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
+            response.discard()
             return
-        if not is_json_listing(answer):
-            answer.close()
-            raise Unlisted(answer.status_line)
-        rows = [row for row in json.loads(answer.read(LISTING_BYTES_MAX)) if "name" in row]
+        if not is_json_listing(response):
+            response.close()
+            raise Unlisted(response.status_line)
+        rows = [row for row in json.loads(response.read(LISTING_BYTES_MAX)) if "name" in row]
         if not rows:
             return
         yield from rows
         query["marker"] = rows[-1]["name"]
-    raise Unlisted(f"more than {_PAGES_AT_MOST} pages")
+    raise Unlisted(f"more than {_PAGES_MAX} pages")

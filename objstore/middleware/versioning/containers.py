@@ -1,7 +1,7 @@
-"""Containers whose versions are kept: switching it on and off, what they show, and their listings.
+"""Container requests for versioning: enabling and disabling it, the headers that report it, and listings.
 
-The hidden container is made before the container says that it has one, and goes only when both are empty.
-See doc/formats/objects.md.
+The hidden versions container is created before the container's metadata refers to it, and is only deleted when both
+containers are empty. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ _SYS_ENABLED, _SYS_CONTAINER = "X-Container-Sysmeta-Versions-Enabled", "X-Contai
 _SYS_LOCATION, _SYS_MODE = "X-Container-Sysmeta-Versions-Location", "X-Container-Sysmeta-Versions-Mode"
 _LOCATION_KEYS = {"HTTP_X_VERSIONS_LOCATION": STACK, "HTTP_X_HISTORY_LOCATION": HISTORY}
 _REMOVAL_KEYS = ("HTTP_X_REMOVE_VERSIONS_LOCATION", "HTTP_X_REMOVE_HISTORY_LOCATION")
-_OF_IDS = frozenset("0123456789._abcdef")
-"""The characters of inverted timestamps."""
+_ID_CHARACTERS = frozenset("0123456789._abcdef")
+"""The characters that occur in inverted timestamps."""
 _LAST_CHARACTER = "\U0010ffff"
-_PAGES_AT_MOST = 10_000
+_PAGES_MAX = 10_000
 
 
 class _Refused(Exception):
@@ -57,7 +57,7 @@ class _Refused(Exception):
 
 
 def asks_for_versions(environ: Environ) -> bool:
-    """Whether a PUT or POST of a container says anything of versions."""
+    """Returns whether a container PUT or POST has any versioning header."""
     return any(key in environ for key in (_ENABLED_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
 
 
@@ -67,23 +67,23 @@ class ContainerVersions:
         self._settings = settings
         self._limits = limits
 
-    # Switching
+    # Enabling and disabling
 
     def change(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
-        """A PUT or POST that says something of versions."""
+        """Handles a PUT or POST that has versioning headers."""
         try:
-            self._take_location(environ, path, info)
-            wanted = environ.pop(_ENABLED_KEY, None)
-            if wanted is None:
+            self._convert_location(environ, path, info)
+            requested = environ.pop(_ENABLED_KEY, None)
+            if requested is None:
                 return self._app(environ, start_response)
-            return self._switch(environ, start_response, path, info, is_on=is_true(wanted))
+            return self._switch(environ, start_response, path, info, is_on=is_true(requested))
         except _Refused as refused:
             return refused.response(environ, start_response)
 
-    def _take_location(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> None:
-        """Turn the headers of the older kind into system metadata. Raises _Refused."""
+    def _convert_location(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> None:
+        """Converts X-Versions-Location and X-History-Location to system metadata. Raises _Refused."""
         given = {mode: environ.pop(key) for key, mode in _LOCATION_KEYS.items() if key in environ}
         is_removed = any([environ.pop(key, None) is not None for key in _REMOVAL_KEYS])
         if not given and not is_removed:
@@ -105,7 +105,8 @@ class ContainerVersions:
         environ[_key(_SYS_LOCATION)] = location
         environ[_key(_SYS_MODE)] = mode if location else ""
         if info.versions:
-            environ["HTTP_X_REMOVE_VERSIONS_LOCATION"] = "true"  # In the form of the oldest versions of Swift.
+            # Remove the form in which the oldest Swift releases stored it.
+            environ["HTTP_X_REMOVE_VERSIONS_LOCATION"] = "true"
 
     def _switch(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, *, is_on: bool
@@ -122,47 +123,49 @@ class ContainerVersions:
             environ[_key(_SYS_ENABLED)] = "False"
             return self._app(environ, start_response)
         if environ["REQUEST_METHOD"] == "PUT":
-            return self._made_with_versions(environ, start_response, path)
+            return self._create_versioned(environ, start_response, path)
         if info.exists:
-            # To S3 also a container whose versions are suspended needs a place for them: for delete markers.
-            self._make_hidden(environ, path, info.policy_index)
-            self._say_enabled(environ, path, is_on=is_on)
+            # In S3, a bucket with suspended versioning also needs the hidden container, for delete markers.
+            self._create_hidden(environ, path, info.policy_index)
+            self._set_enabled(environ, path, is_on=is_on)
         return self._app(environ, start_response)
 
-    def _made_with_versions(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """First the container, because its policy decides that of the hidden one; then both, in order."""
-        answer = call(self._app, environ)
-        if answer.is_success:
+    def _create_versioned(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        """Creates the container, then the hidden container with the same storage policy, and then enables
+        versioning."""
+        response = call(self._app, environ)
+        if response.is_success:
             info = environ[keys.INFO].container(environ, path.account, path.container)
-            self._make_hidden(environ, path, info.policy_index)
+            self._create_hidden(environ, path, info.policy_index)
             post = internal(environ, "POST", environ["PATH_INFO"])
-            self._say_enabled(post, path)
-            said = call(self._app, post)
-            said.discard()
-            if not said.is_success:
-                answer.close()
+            self._set_enabled(post, path)
+            posted = call(self._app, post)
+            posted.discard()
+            if not posted.is_success:
+                response.close()
                 raise _Refused(_unavailable("The container is there, but versions could not be switched on."))
-        start_response(answer.status_line, answer.header_list)
-        return answer.body
+        start_response(response.status_line, response.header_list)
+        return response.body
 
-    def _make_hidden(self, environ: Environ, path: ClientPath, policy_index: int) -> None:
-        """Raises _Refused."""
+    def _create_hidden(self, environ: Environ, path: ClientPath, policy_index: int) -> None:
+        """Creates the hidden container. Raises _Refused."""
         put = internal(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
-        answer = call(self._app, put)
-        text = answer.read(65536)
-        if answer.status == HTTPStatus.BAD_REQUEST:
-            raise _Refused(Response(answer.status, answer.headers, text))
-        if not answer.is_success:
+        response = call(self._app, put)
+        text = response.read(65536)
+        if response.status == HTTPStatus.BAD_REQUEST:
+            raise _Refused(Response(response.status, response.headers, text))
+        if not response.is_success:
             raise _Refused(_unavailable("The container for versions could not be made."))
 
-    def _say_enabled(self, environ: Environ, path: ClientPath, *, is_on: bool = True) -> None:
+    def _set_enabled(self, environ: Environ, path: ClientPath, *, is_on: bool = True) -> None:
         environ[_key(_SYS_ENABLED)] = str(is_on)
         environ[_key(_SYS_CONTAINER)] = quoted(versions_container(path.container or ""))
 
     # Removal
 
     def delete(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """Of a container with a hidden one: that goes first, and only when nothing is in either."""
+        """Deletes a container that has a hidden container. The hidden one is deleted first, and only if both are
+        empty."""
         denied = denial(Request(environ))
         if denied is not None:
             return denied(environ, start_response)
@@ -206,7 +209,7 @@ class ContainerVersions:
     def _with_totals(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> StartResponse:
-        """start_response that shows what is switched on, and counts the bytes of versions."""
+        """Wraps start_response to show the versioning state and to add the size of the versions to the bytes used."""
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: object) -> object:
             known = {name.lower(): value for name, value in headers}
@@ -227,54 +230,58 @@ class ContainerVersions:
         return start
 
     def _hidden_bytes(self, environ: Environ, path: ClientPath) -> int:
-        answer = call(self._app, internal(environ, "HEAD", _hidden_path(path)))
-        answer.discard()
-        text = answer.headers.get("x-container-bytes-used", "")
-        return int(text) if answer.is_success and text.isdigit() else 0
+        response = call(self._app, internal(environ, "HEAD", _hidden_path(path)))
+        response.discard()
+        text = response.headers.get("x-container-bytes-used", "")
+        return int(text) if response.is_success and text.isdigit() else 0
 
     def _list(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
-        """All versions of all objects: the rows of this container among those of the hidden one. To S3 the null version
-        has that id wherever it lies; its row then has `position`, which is the version_marker to go on after it. Raises
-        BadRequest."""
+        """Lists all versions of all objects, by merging the rows of the container and of its hidden container.
+
+        For S3, the null version has the id `null` wherever it is stored. Its row then has `position`, the
+        version_marker with which to continue after it. Raises BadRequest.
+        """
         is_s3 = keys.S3_REQUEST in environ
         query = dict(Request(environ).query)
         marker, version_marker = query.get("marker", ""), query.pop("version_marker", "")
         hidden_query = _hidden_query(query, version_marker)
         query.pop("versions")
-        answer = call(self._app, {**environ, "QUERY_STRING": _encoded(query), keys.TAKES_ROWS: True})
-        if not is_json_listing(answer):
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        current = rows_of(answer)
+        response = call(self._app, {**environ, "QUERY_STRING": _encoded(query), keys.TAKES_ROWS: True})
+        if not is_json_listing(response):
+            start_response(response.status_line, response.header_list)
+            return response.body
+        current = rows_of(response)
         for row in current:
             row.setdefault("symlink_path", "")
         has_versions = info.sysmeta.get("versions-container")
-        most = self._limits.container_listing_limit
+        page_limit = self._limits.container_listing_limit
         limit = query.get("limit", "")
-        count = int(limit[:20]) if limit.isascii() and limit.isdigit() else most
+        count = int(limit[:20]) if limit.isascii() and limit.isdigit() else page_limit
         reverse = is_true(query.get("reverse"))
         versions = list(islice(self._hidden_rows(environ, path, hidden_query), count)) if has_versions else []
         after = marker if version_marker and (is_s3 or version_marker != NULL) and not reverse else ""
-        rows = merged(current, versions, path.container or "", min(count, most), reverse=reverse, after=after)
+        rows = merged(current, versions, path.container or "", min(count, page_limit), reverse=reverse, after=after)
         for row in rows:
             if not row.get("symlink_path", True):
                 del row["symlink_path"]
             if taken(row, (NULL_PARAMETER,)) and is_s3:
                 row["position"], row["version_id"] = row["version_id"], NULL
-        return send_listing(answer, rows, environ, start_response)
+        return send_listing(response, rows, environ, start_response)
 
     def _hidden_rows(self, environ: Environ, path: ClientPath, query: dict[str, str]) -> Iterator[Row]:
-        """At least as many as there are, or as the query asks for. A delimiter that could stand in the ids behind the
-        names is looked for here, in the names alone."""
+        """Yields rows of the hidden container: at least as many as the query requests, if there are that many.
+
+        If the delimiter could occur in the version ids that follow the names, it is applied here, to the names only.
+        """
         delimiter = query.get("delimiter", "")
-        if not delimiter or set(delimiter) - _OF_IDS:
+        if not delimiter or set(delimiter) - _ID_CHARACTERS:
             yield from self._hidden_page(environ, path, query)
             return
         query = {name: value for name, value in query.items() if name != "delimiter"}
-        subdir = query.get("marker", "")  # Where the page before ended with one, that is not shown again.
-        for _ in range(_PAGES_AT_MOST):
+        subdir = query.get("marker", "")  # Do not repeat a subdirectory that ended the previous page.
+        for _ in range(_PAGES_MAX):
             rows = self._hidden_page(environ, path, query)
             for row in rows:
                 name = row["name"].rpartition(RESERVED)[0]
@@ -292,18 +299,20 @@ class ContainerVersions:
         raise BadRequest("The versions could not be listed with this delimiter.")
 
     def _hidden_page(self, environ: Environ, path: ClientPath, query: dict[str, str]) -> list[Row]:
-        answer = call(self._app, internal(environ, "GET", _hidden_path(path), _encoded(query)))
-        if not is_json_listing(answer):
-            answer.discard()
-            if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
+        response = call(self._app, internal(environ, "GET", _hidden_path(path), _encoded(query)))
+        if not is_json_listing(response):
+            response.discard()
+            if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
                 return []
             raise BadRequest("The versions could not be listed; please try again.")
-        return rows_of(answer)
+        return rows_of(response)
 
 
 def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
-    """The system copies objects to an archive whatever a policy says. So if the container or its archive has a policy,
-    only an owner of the account may connect them. Raises _Refused."""
+    """Raises _Refused if the container or its archive has a bucket policy and the client is not an account owner.
+
+    The system copies objects to an archive regardless of any policy, so only an owner may connect such containers.
+    """
     if any(each.sysmeta.get(POLICY) for each in containers):
         denied = denial(Request(environ))
         if denied is None and not is_owner(Request(environ)):
@@ -314,8 +323,12 @@ def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
 
 
 def _hidden_query(query: Mapping[str, str], version_marker: str) -> dict[str, str]:
-    """The parameters of a listing of versions as the hidden container is asked for them: a version stands there as
-    `\\0name\\0id`, the newest first. version_marker: an id, or NULL for an object that has none. Raises BadRequest."""
+    r"""Translates the parameters of a versions listing for the hidden container. Raises BadRequest.
+
+    The hidden container stores a version as `\0name\0id`, newest first.
+
+    version_marker: A version id, or NULL for an object that has none.
+    """
     marker = query.get("marker", "")
     at = parse_id(version_marker) if version_marker else None
     if version_marker and not marker:
@@ -337,7 +350,7 @@ def _hidden_query(query: Mapping[str, str], version_marker: str) -> dict[str, st
 
 
 def _is_subdir(marker: str, prefix: str, delimiter: str) -> bool:
-    """Whether a listing went as far as a subdirectory, all of which is behind it then."""
+    """Returns whether the marker is a subdirectory, in which case the listing continues after all of its contents."""
     if not (delimiter and marker.startswith(prefix)):
         return False
     end = marker.find(delimiter, len(prefix))

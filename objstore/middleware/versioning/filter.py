@@ -1,8 +1,10 @@
-"""versioned_writes: which requests are about versions. Who decides is the container; its facts come from the cache that
-the proxy asks anyway, and a request for an object of an ordinary container goes by with that one look.
+"""The versioned_writes filter, which dispatches requests according to the versioning mode of their container.
 
-What a container was told stays in force when its switch in the settings is turned off: objects that are protected by
-versions do not lose that by an edit of a file. The switches keep anybody from asking for it anew.
+The mode comes from the cached container info, which the proxy needs anyway. A request for an object in an unversioned
+container passes through after that one lookup.
+
+Disabling a mode in the settings only prevents clients from enabling it. Containers that already use the mode keep it,
+so that editing a configuration file cannot remove the protection that versions provide.
 """
 
 from __future__ import annotations
@@ -66,55 +68,56 @@ class VersionedWrites:
     def _object(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, method: str
     ) -> Iterable[bytes]:
-        is_s3, asked = keys.S3_REQUEST in environ, asked_id(environ)
-        if asked:
+        is_s3, version_id = keys.S3_REQUEST in environ, asked_id(environ)
+        if version_id:
             keep_operation(environ)  # Below, the version id leaves the query or becomes part of the path.
         is_kept = _has_versions(info) or location_of(info) is not None
-        if method in ("PUT", "POST", "DELETE") and is_kept and not asked:
+        if method in ("PUT", "POST", "DELETE") and is_kept and not version_id:
             guarded = with_guard(self._app, environ, is_linked=_has_versions(info))
             if guarded is not environ:
-                # Whether a condition holds tells what is there: only who may write hears of it. It is asked before a
-                # body is taken, or anything is kept for the sake of this write.
+                # The result of a condition reveals what is stored, so authorize the write first. Evaluate the condition
+                # before the body is read and before any version is created for this write.
                 refused = denial(Request(environ), info.write_acl, info)
                 if refused is None and guarded[keys.CONDITION]() is not None:
-                    settling = with_guard(self._app, environ | {keys.SETTLES: True}, is_linked=_has_versions(info))
-                    refused = settling[keys.CONDITION]()
+                    resolving = with_guard(self._app, environ | {keys.SETTLES: True}, is_linked=_has_versions(info))
+                    refused = resolving[keys.CONDITION]()
                 if refused is not None:
                     return refused(environ, start_response)
                 environ = guarded
         if _has_versions(info):
             versions = self._s3_objects if is_s3 else self._objects
             return versions(environ, start_response, path, info)
-        if is_s3 and asked not in ("", NULL):
-            return page(HTTPStatus.NOT_FOUND)(environ, start_response)  # Before anything is taken for that version.
+        if is_s3 and version_id not in ("", NULL):
+            # Do not mistake the current object for that version.
+            return page(HTTPStatus.NOT_FOUND)(environ, start_response)
         found = location_of(info)
         if found is not None:
             location, mode = found
-            if method in ("PUT", "DELETE") and asked not in ("", NULL):
-                # Versions of this kind are objects with names of their own: the current one is not what is meant.
+            if method in ("PUT", "DELETE") and version_id not in ("", NULL):
+                # Legacy versions are separate objects without ids, so the request must not affect the current object.
                 why = "Versions of this container have no ids; they are objects of the container that it names."
                 return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
             if method == "PUT":
                 return self._legacy.put(environ, start_response, path, info, location)
             if method == "DELETE":
                 return self._legacy.delete(environ, start_response, path, info, location, mode)
-        if asked:
-            return self._without_versions(environ, start_response, asked)
+        if version_id:
+            return self._without_versions(environ, start_response, version_id)
         return self._app(environ, start_response)
 
-    def _without_versions(self, environ: Environ, start_response: StartResponse, asked: str) -> Iterable[bytes]:
-        """version-id where no versions are kept: the null version is what is there."""
+    def _without_versions(self, environ: Environ, start_response: StartResponse, version_id: str) -> Iterable[bytes]:
+        """Handles version-id in an unversioned container, where the current object is the null version."""
         try:
-            at = parse_id(asked)
+            at = parse_id(version_id)
         except BadRequest as error:
             return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
         method = environ["REQUEST_METHOD"]
         if at is not None or method in ("PUT", "POST"):
             return page(HTTPStatus.BAD_REQUEST, "This container keeps no versions.")(environ, start_response)
-        answer = call(self._app, environ)
+        response = call(self._app, environ)
         shown = [(VERSION_ID, NULL)] if method in ("GET", "HEAD") else []
-        start_response(answer.status_line, [*answer.header_list, *shown])
-        return answer.body
+        start_response(response.status_line, [*response.header_list, *shown])
+        return response.body
 
     def _container(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, method: str
@@ -131,7 +134,7 @@ class VersionedWrites:
 
 
 def _has_versions(info: ContainerInfo) -> bool:
-    """Of the object versioning API, whether it goes on to make them or not."""
+    """Returns whether a container uses the object versioning API, whether versioning is enabled or suspended."""
     return bool(info.sysmeta.get("versions-container"))
 
 

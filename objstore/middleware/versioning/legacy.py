@@ -1,17 +1,20 @@
-"""X-Versions-Location and X-History-Location: what a PUT replaces is first copied to another container.
+"""Legacy versioning (X-Versions-Location, X-History-Location): a PUT first copies the old object to an archive.
 
-stack    DELETE brings the last version back
-history  DELETE copies too, and leaves a delete marker; nothing is ever taken out of the other container
+    stack      DELETE restores the previous version.
+    history    DELETE also archives the object and adds a delete marker. Nothing is removed from the archive.
 
-A copy is confirmed before the original is replaced or removed; what cannot be copied is not replaced (412 when the
-container for versions is missing, 413 past its quota, else 503). A manifest is copied as the manifest it is, so that
-overwriting a dynamic large object loses nothing. Of PUTs at the same moment those that are overwritten may be missing
-among the versions: only the object versioning API (objects.py) gives every write a name of its own.
+The copy is confirmed before the original is replaced or removed. If the copy fails, the write is refused: with 412 if
+the archive container is missing, with 413 if it is over its quota, and otherwise with 503. A manifest is copied as a
+manifest, so overwriting a dynamic large object loses nothing.
 
-The copy is made when the new body is here and right, so that a PUT which is refused or breaks off leaves none. It
-cannot be taken back instead: another PUT of the name may be about to replace the same object, and rely on the same
-copy. A copy whose original is still there (the process died, too few servers took the new object) has the time of that
-original in its name: DELETE knows it by that, and does not bring back what it deletes.
+If PUTs are concurrent, those that are overwritten may be missing from the archive. Only the object versioning API
+(objects.py) gives every write its own name.
+
+The copy is made after the new body has been received and verified, so a refused or interrupted PUT leaves no copy.
+Removing the copy afterwards would be unsafe, because another PUT of the same name may rely on it.
+
+A copy can still exist alongside its original, if the process died or too few servers stored the new object. The name of
+the copy contains the original's timestamp, so DELETE recognizes it and does not restore the object that it is deleting.
 """
 
 from __future__ import annotations
@@ -40,11 +43,11 @@ from objstore.runtime.clock import Clock
 
 STACK, HISTORY = "stack", "history"
 _BRIEF_BYTES = 65536
-"""Of a body that the proxy reads before it asks any object server: nobody waits while the old object is copied."""
+"""The proxy reads a body up to this size before it contacts the object servers, so none waits during the copy."""
 _LONG_COPY_BYTES = 1 << 30
-"""Object servers wait for a minute at the end of a body. This much is copied by then, at 17 MiB/s."""
+"""Object servers wait for one minute at the end of a body. This much can be copied in that time, at 17 MiB/s."""
 _RESTORED = "x-object-sysmeta-objstore-restored"
-"""Of an object that a DELETE brought back: the time in the name of the version that it was."""
+"""Set on an object that a DELETE restored. The value is the timestamp in the name of the restored version."""
 
 
 class _Refused(Exception):
@@ -54,13 +57,13 @@ class _Refused(Exception):
 
 
 def location_of(info: ContainerInfo) -> tuple[str, str] | None:
-    """(container for versions as it was given, mode) of a container."""
+    """Returns (archive container as the client gave it, mode), or None without legacy versioning."""
     location = info.sysmeta.get("versions-location") or info.versions
     return (location, info.sysmeta.get("versions-mode") or STACK) if location else None
 
 
 def container_named(location: str) -> str | None:
-    """The container that a header's value names, as text; None when it names none."""
+    """Returns the container that a header value names, as text, or None if the value is invalid."""
     try:
         name = text_of(unquote(location, encoding="latin-1"))
     except BadRequest:
@@ -69,7 +72,7 @@ def container_named(location: str) -> str | None:
 
 
 class LegacyVersions:
-    """location, mode: of the container that the request is about."""
+    """The handler for legacy versioning. The `location` and `mode` arguments are those of the request's container."""
 
     def __init__(self, app: WSGIApp, clock: Clock) -> None:
         self._app = app
@@ -80,14 +83,14 @@ class LegacyVersions:
     ) -> Iterable[bytes]:
         def keep() -> Response | None:
             try:
-                self._keep(environ, path, location, self._room(environ, path, location))
+                self._archive_current(environ, path, location, self._archive_quota(environ, path, location))
             except _Refused as refused:
                 return refused.response
             return None
 
         try:
-            self._admit(environ, info)
-            self._look_ahead(environ, path, location)
+            self._authorize(environ, info)
+            self._prepare_upload(environ, path, location)
         except _Refused as refused:
             return refused.response(environ, start_response)
         environ[keys.BEFORE_COMMIT] = keep
@@ -103,28 +106,31 @@ class LegacyVersions:
         mode: str,
     ) -> Iterable[bytes]:
         try:
-            self._admit(environ, info)
+            self._authorize(environ, info)
             if mode == HISTORY:
-                self._keep(environ, path, location)
+                self._archive_current(environ, path, location)
                 self._mark_deleted(environ, path, location)
             else:
-                answer = self._restore_last(environ, path, location)
-                if answer is not None:
-                    return answer(environ, start_response)
+                response = self._restore_last(environ, path, location)
+                if response is not None:
+                    return response(environ, start_response)
         except _Refused as refused:
             return refused.response(environ, start_response)
         return self._app(environ, start_response)
 
-    def _admit(self, environ: Environ, info: ContainerInfo) -> None:
-        """The copies are made with the system's rights: the client's are asked here (CVE-2015-1856). Raises
+    def _authorize(self, environ: Environ, info: ContainerInfo) -> None:
+        """Checks the client's permissions, because copies are made with the system's (CVE-2015-1856). Raises
         _Refused."""
         denied = denial(Request(environ), info.write_acl)
         if denied is not None:
             raise _Refused(denied)
 
-    def _look_ahead(self, environ: Environ, path: ClientPath, location: str) -> None:
-        """Before a body that takes its time: refuse what will be refused, and copy what takes too long at the end.
-        Raises _Refused."""
+    def _prepare_upload(self, environ: Environ, path: ClientPath, location: str) -> None:
+        """Prepares for a large upload. Raises _Refused.
+
+        A request that is certain to fail is refused early. An old object that would take too long to copy at the end of
+        the body is copied now.
+        """
         length = Request(environ).content_length
         if (length is not None and length <= _BRIEF_BYTES) or "HTTP_IF_NONE_MATCH" in environ:
             return
@@ -136,18 +142,18 @@ class LegacyVersions:
         account, container = path.account or "", container_named(location)
         if container is None or infos.container(environ, account, container, fresh=True).status == HTTPStatus.NOT_FOUND:
             raise _Refused(_missing())
-        room = self._room(environ, path, location)
-        _check_room(room, current)
+        quota = self._archive_quota(environ, path, location)
+        _check_quota(quota, current)
         if _is_long(current):
-            self._keep(environ, path, location, room)
+            self._archive_current(environ, path, location, quota)
 
-    def _room(self, environ: Environ, path: ClientPath, location: str) -> Room:
-        """What the quotas of the container for versions leave to a PUT. A DELETE is never refused for them."""
+    def _archive_quota(self, environ: Environ, path: ClientPath, location: str) -> Room:
+        """Returns the remaining quota of the archive container, which limits PUTs but never DELETEs."""
         container = container_named(location)
         return NO_QUOTA if container is None else room_in(environ, path.account or "", container)
 
-    def _keep(self, environ: Environ, path: ClientPath, location: str, room: Room = NO_QUOTA) -> None:
-        """Copy what is there, if anything is. Raises _Refused."""
+    def _archive_current(self, environ: Environ, path: ClientPath, location: str, quota: Room = NO_QUOTA) -> None:
+        """Copies the current object to the archive, if it exists. Raises _Refused."""
         found = read_current(self._app, environ, environ["PATH_INFO"])
         if found.status == HTTPStatus.NOT_FOUND:
             found.discard()
@@ -159,7 +165,7 @@ class LegacyVersions:
         if _is_long(found) and self._is_copied(environ, found, version):
             found.close()
             return
-        _check_room(room, found)
+        _check_quota(quota, found)
         _check(store(self._app, environ, found, version))
 
     def _is_copied(self, environ: Environ, current: SubResponse, version: str) -> bool:
@@ -172,25 +178,26 @@ class LegacyVersions:
         marker = internal(environ, "PUT", _path(path, location, name))
         marker["CONTENT_TYPE"] = DELETED_TYPE
         marker[keys.CONTENT_TYPE_PARAMETERS] = DELETED_PARAMETER
-        answer = call(self._app, marker)
-        answer.discard()
-        _check(answer)
+        response = call(self._app, marker)
+        response.discard()
+        _check(response)
 
     def _restore_last(self, environ: Environ, path: ClientPath, location: str) -> Response | None:
-        """Stack mode: put the last version in the place of the current one. None: there is none, just delete."""
+        """Replaces the current object with the previous version (stack mode). Returns None if there is no such
+        version."""
         own, own_times = environ["PATH_INFO"], self._own_times(environ)
-        passed = []
+        skipped = []
         for row in self._versions(environ, path, location):
             version = _path(path, location, row["name"])
             time = version.rpartition("/")[2]
-            # A delete marker of history mode, or a copy of what is to be deleted: neither is what was stored before.
+            # Skip delete markers from history mode and copies of the current object. Neither is a previous version.
             if is_deleted(str(row.get("content_type", ""))) or time in own_times:
-                passed.append(version)
+                skipped.append(version)
                 continue
             _check_policy(environ, version)
             found = read_current(self._app, environ, version)
             if found.status == HTTPStatus.NOT_FOUND:
-                found.discard()  # Its row is behind the times.
+                found.discard()  # The listing is stale.
                 continue
             if found.status != HTTPStatus.OK:
                 found.close()
@@ -198,13 +205,13 @@ class LegacyVersions:
             restored = store(self._app, environ, found, own, x_object_sysmeta_objstore_restored=time)
             if not restored.is_success:
                 raise _Refused(_unavailable("The last version could not be brought back."))
-            self._remove(environ, version, *passed)
+            self._remove(environ, version, *skipped)
             return plain(HTTPStatus.NO_CONTENT)
-        self._remove(environ, *passed)
+        self._remove(environ, *skipped)
         return None
 
     def _own_times(self, environ: Environ) -> set[str]:
-        """Times by which a version is known for a copy of the current object. Raises _Refused."""
+        """Returns the timestamps that identify a version as a copy of the current object. Raises _Refused."""
         current = read_current(self._app, environ, environ["PATH_INFO"], "HEAD")
         current.discard()
         if current.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
@@ -214,12 +221,12 @@ class LegacyVersions:
         return {_time_of(current), current.headers.get(_RESTORED, "")}
 
     def _remove(self, environ: Environ, *versions: str) -> None:
-        """What is current again, or stands for nothing. A later DELETE passes over what cannot be removed now."""
+        """Deletes versions that were restored or skipped. A later DELETE skips any that cannot be deleted now."""
         for version in versions:
             call(self._app, internal(environ, "DELETE", version)).discard()
 
     def _versions(self, environ: Environ, path: ClientPath, location: str) -> Iterator[Row]:
-        """Rows of the object's versions, the newest first. Raises _Refused."""
+        """Yields the rows of the object's versions, newest first. Raises _Refused."""
         container = container_named(location)
         if container is None:
             return
@@ -246,7 +253,7 @@ def _path(path: ClientPath, location: str, name: str) -> str:
 
 
 def _time_of(current: SubResponse) -> str:
-    """The time by which a version of this object is named. Raises _Refused."""
+    """Returns the timestamp under which this object is archived. Raises _Refused."""
     try:
         return Timestamp.parse(current.headers.get("x-timestamp", "")).normal
     except InvalidTimestamp:
@@ -254,24 +261,24 @@ def _time_of(current: SubResponse) -> str:
         raise _Refused(_unavailable("The current object has no timestamp.")) from None
 
 
-def _size_of(answer: SubResponse) -> int:
-    return int(answer.headers.get("content-length", "0"))
+def _size_of(response: SubResponse) -> int:
+    return int(response.headers.get("content-length", "0"))
 
 
-def _is_long(answer: SubResponse) -> bool:
-    return _size_of(answer) > _LONG_COPY_BYTES
+def _is_long(response: SubResponse) -> bool:
+    return _size_of(response) > _LONG_COPY_BYTES
 
 
-def _check_room(room: Room, current: SubResponse) -> None:
-    """Raises _Refused where the quotas of the container for versions are in the way."""
-    if not room.takes(Usage(_size_of(current), 1)):
+def _check_quota(quota: Room, current: SubResponse) -> None:
+    """Raises _Refused if a copy of the object would exceed the quota of the archive container."""
+    if not quota.takes(Usage(_size_of(current), 1)):
         current.close()
-        reason = replace(room, names=("quota of the container for versions",)).refusal(Usage(_size_of(current), 1))
+        reason = replace(quota, names=("quota of the container for versions",)).refusal(Usage(_size_of(current), 1))
         raise _Refused(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, reason))
 
 
 def _check(stored: SubResponse) -> None:
-    """Raises _Refused unless the copy is there."""
+    """Raises _Refused unless the copy was stored."""
     if stored.is_success:
         return
     if stored.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND):

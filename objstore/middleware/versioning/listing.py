@@ -1,7 +1,9 @@
-"""?versions: the rows of a container and of its hidden one as one listing, newest version of a name first. Pure.
+"""The ?versions listing, which merges the rows of a container and of its hidden container, newest version first.
 
-A link in the container says which version is current; an object there that is no link is the version `null`. Without
-either, the newest version is current when it is a delete marker.
+A symlink in the container identifies the current version. An object there that is not such a link is the version
+`null`. If there is neither, the newest version is current if it is a delete marker.
+
+This module does no I/O.
 """
 
 from __future__ import annotations
@@ -27,11 +29,11 @@ Row = dict[str, Any]
 
 
 def version_of_row(row: Row, container: str) -> str | None:
-    """The id of the version that a row of the container (as the symlink filter shows it) leads to."""
+    """Returns the id of the version to which a container row (as the symlink filter returns it) links, or None."""
     path = row.get("symlink_path", "")
     if not path:
         return None
-    # Listings ask this for each row: to compare the path as versioning writes it takes a third of the time.
+    # This runs for each row. Comparing the path in the form that versioning writes takes a third of the time.
     root, is_own, inverted = path.partition(quoted_versions(container, row["name"]))
     if is_own and root.count("/") == 2 and is_plain_time(inverted):
         return inverted_id(inverted)
@@ -44,8 +46,10 @@ def version_of_row(row: Row, container: str) -> str | None:
 
 
 def show_current(row: Row, version: str, account: str, container: str, *, has_own_time: bool = False) -> None:
-    """A link in an ordinary listing, as the object that it is to clients. has_own_time: with the time of the version,
-    which is not the link's where that was turned back to it."""
+    """Rewrites the row of a version link in an ordinary listing, so that it describes the object that clients see.
+
+    has_own_time: Show the version's timestamp, which differs from the link's if the version was restored.
+    """
     version_id = version_of_row(row, container)
     if version_id is None:
         return
@@ -62,8 +66,12 @@ def show_current(row: Row, version: str, account: str, container: str, *, has_ow
 def merged(
     current: Sequence[Row], versions: Sequence[Row], container: str, limit: int, *, reverse: bool, after: str
 ) -> list[Row]:
-    """current: rows of the container; versions: rows of the hidden one, both in the order of the listing. after: the
-    name in whose versions the listing begins, so that the first of them is not the newest; '' for none."""
+    """Merges the rows of a container and of its hidden container.
+
+    current: The rows of the container, in listing order.
+    versions: The rows of the hidden container, in listing order.
+    after: The name among whose versions the listing starts, so that its first row is not its newest version, or ''.
+    """
     links = {row["name"]: version_of_row(row, container) or NULL for row in current if "subdir" not in row}
     subdirs = {row["subdir"] for row in current if "subdir" in row}
     items = [*_current_items(current, links), *_version_items(versions, links, subdirs, after, reverse=reverse)]
@@ -72,11 +80,11 @@ def merged(
 
 
 _Item = tuple[str, int, Row]
-"""(name, its place among the rows of that name, row)."""
+"""(name, position among the rows of that name, row)."""
 
 
 def _current_items(current: Iterable[Row], links: Mapping[str, str]) -> Iterator[_Item]:
-    """Subdirectories, and the objects that are no link to a version."""
+    """Yields the subdirectories, and the objects that are not links to a version."""
     for row in current:
         if "subdir" in row:
             yield row["subdir"], 0, row
@@ -87,7 +95,11 @@ def _current_items(current: Iterable[Row], links: Mapping[str, str]) -> Iterator
 def _version_items(
     versions: Sequence[Row], links: Mapping[str, str], subdirs: Set[str], after: str, *, reverse: bool
 ) -> Iterator[_Item]:
-    """links: by name, the id of the current version. subdirs: those that are listed already."""
+    """Yields the rows of the hidden container as versions.
+
+    links: The id of the current version, by object name.
+    subdirs: The subdirectories that are already listed.
+    """
     seen = set(subdirs)
     newest = {after} if after else set()
     for position, row in enumerate(reversed(versions) if reverse else versions):

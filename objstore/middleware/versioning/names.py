@@ -1,10 +1,10 @@
-"""Names of versions. Pure. See doc/formats/objects.md.
+r"""Pure functions for the names under which versions are stored. See doc/formats/objects.md.
 
-    container c          its versions are in  \\0versions\\0c
-    object o, written t  \\0o\\0<t inverted>     so that the newest sorts first
-    legacy, object o     001o/<t>               three hex digits: the length of the name in bytes
+    container c              versions container  \0versions\0c
+    object o, written at t   \0o\0<t inverted>   so that the newest version sorts first
+    legacy, object o         001o/<t>            the three hex digits are the length of the name in bytes
 
-The id that clients see is t, as `1795232479.96376`, or `null` for an object that is no version.
+The version id that clients see is t, such as `1795232479.96376`, or `null` for an unversioned object.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ NULL = "null"
 DELETED_TYPE = "application/x-deleted"
 DELETED_PARAMETER = ";swift_versions_deleted=1"
 NULL_MARK = NULL_VERSION_MARK
-"""Of a version whose id is `null` to S3: written while no versions were kept, and replaced or deleted by S3 since."""
+"""Marks a version whose S3 id is `null`: an object written without versioning that S3 has since replaced or deleted."""
 NULL_PARAMETER = "null_version"
-"""The same in the etag column of its row."""
+"""The same marker, as a parameter in the etag column of the version's row."""
 is_plain_time = re.compile(r"[0-9]{10}\.[0-9]{5}").fullmatch
 _QUOTED = quoted(RESERVED)
 _INVERSION = str.maketrans("0123456789", "9876543210")
-"""Of a time without an offset: it is taken from 9999999999.99999."""
+"""Inverts a timestamp without an offset, which subtracts it from 9999999999.99999."""
 AFTER_IDS = ":"
-"""Sorts behind every inverted timestamp."""
+"""Sorts after every inverted timestamp."""
 
 
 def versions_container(container: str) -> str:
@@ -41,24 +41,24 @@ def version_name(obj: str, at: Timestamp) -> str:
 
 
 def quoted_versions(container: str, obj: str) -> str:
-    """What stands in the path of a version, percent-encoded, between its account and its inverted time."""
+    """Returns the percent-encoded part of a version's path between the account and the inverted timestamp."""
     return f"/{_QUOTED}versions{_QUOTED}{quoted(container)}/{_QUOTED}{quoted(obj)}{_QUOTED}"
 
 
 def following(at: Timestamp) -> Timestamp:
-    """The time of what is written because of a write at this time: after it, and before any other write."""
+    """Returns the timestamp for a follow-up to a write at `at`. It sorts after that write and before any other."""
     return Timestamp(at.ticks, at.offset + 1)
 
 
 def parse_version_name(name: str) -> tuple[str, str] | None:
-    """(object, version id) of an object in a versions container; None for anything else."""
+    """Parses a name in a versions container into (object, version id). Returns None for any other name."""
     if not name.startswith(RESERVED):
         return None
     obj, separator, inverted = name[1:].rpartition(RESERVED)
     if not separator:
         return None
     if is_plain_time(inverted):
-        return obj, inverted_id(inverted)  # Listings ask this for each row.
+        return obj, inverted_id(inverted)  # A fast path, because listings call this for each row.
     try:
         return obj, Timestamp.parse(inverted).inverted().normal
     except InvalidTimestamp:
@@ -66,12 +66,12 @@ def parse_version_name(name: str) -> tuple[str, str] | None:
 
 
 def inverted_id(text: str) -> str:
-    """The id of a version whose name ends with this plain time, and the other way round."""
+    """Converts the inverted timestamp in a version's name to its id, or the reverse. It must have no offset."""
     return text.translate(_INVERSION)
 
 
 def parse_id(text: str) -> Timestamp | None:
-    """The time in a version id; None for `null`. Raises BadRequest."""
+    """Returns the timestamp in a version id, or None for `null`. Raises BadRequest."""
     if text == NULL:
         return None
     try:
@@ -83,7 +83,7 @@ def parse_id(text: str) -> Timestamp | None:
 
 
 def is_deleted(content_type: str) -> bool:
-    """Whether an object of this type is a delete marker."""
+    """Returns whether an object with this content type is a delete marker."""
     return content_type.replace(" ", "").startswith(DELETED_TYPE + DELETED_PARAMETER)
 
 
@@ -92,5 +92,5 @@ def legacy_prefix(obj: str) -> str:
 
 
 def with_id(path: str, version_id: str) -> str:
-    """A path (text) as it is shown with the version it leads to."""
+    """Returns the quoted form of a text path, with a version-id parameter."""
     return f"{quoted(path)}?version-id={version_id}"

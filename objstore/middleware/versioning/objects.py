@@ -1,10 +1,16 @@
-"""Objects of a container whose versions are kept: the object versioning API. See doc/formats/objects.md.
+"""Object requests of the object versioning API. See doc/formats/objects.md.
 
-The data of every version lies in the hidden container; the object itself is a link to the current one. Order of a PUT:
-the new data is stored as a version, what is there and is no version yet becomes one, and then the link is turned to the
-new one. So nothing is replaced before it has a copy, a PUT that is refused leaves no version, and whatever the end of a
-process cuts off leaves at worst one that nobody points to.
-A DELETE stores a marker in the same way and then removes the link.
+The data of every version is in the hidden container, and the object itself is a symlink to the current version. A PUT
+has three steps:
+
+1. The new data is stored as a version.
+2. If the current object is not yet a version, it is copied to one.
+3. The link is pointed at the new version.
+
+Nothing is therefore replaced before it has a copy, and a refused PUT leaves no version. At worst, a crash leaves a
+version that no link points to.
+
+A DELETE stores a delete marker in the same way and then removes the link.
 """
 
 from __future__ import annotations
@@ -63,9 +69,9 @@ from objstore.wire.object_read import CHANGED
 CURRENT_ID = "X-Object-Current-Version-Id"
 VERSIONS_SYMLINK = "x-object-sysmeta-versions-symlink"
 _ALLOW_RESERVED_KEY = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
-_OF_THE_LINK = (keys.CONDITION, "HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
+_LINK_KEYS = (keys.CONDITION, "HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
 _NOT_STORED = (HTTPStatus.BAD_REQUEST, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.CONFLICT)
-_ABOUT_AN_OBJECT = frozenset(
+_OBJECT_STATUSES = frozenset(
     {
         HTTPStatus.OK,
         HTTPStatus.PARTIAL_CONTENT,
@@ -79,7 +85,8 @@ _ABOUT_AN_OBJECT = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """A stored version as its link tells of it. etag and size: of what is stored, a manifest's own."""
+    """A stored version, as its link describes it. `etag` and `size` are those of the stored bytes, even for a
+    manifest."""
 
     at: Timestamp
     etag: str
@@ -94,8 +101,11 @@ class Version:
 
 @dataclass(frozen=True, slots=True)
 class Current:
-    """What stands under an object's own name. version: the one that its link leads to, None for what is no version.
-    stamp: of the link, the object or its deletion, as far as known."""
+    """The state of an object under its own name.
+
+    version: The version that its link points to, or None if it is not such a link.
+    stamp: The timestamp of the link, the object or its deletion, if known.
+    """
 
     is_there: bool
     version: Timestamp | None
@@ -103,7 +113,7 @@ class Current:
 
     @property
     def is_plain(self) -> bool:
-        """An object that is no version."""
+        """Whether the object exists and is not a link to a version."""
         return self.is_there and self.version is None
 
 
@@ -135,73 +145,73 @@ class ObjectVersions:
     # Reading
 
     def _read(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
-        at = parse_id(asked) if asked else None
+        at = parse_id(version_id) if version_id else None
         if at is not None:
-            return self._read_version(environ, start_response, path, at, asked)
-        answer = call(self._app, environ)
-        headers = answer.headers
+            return self._read_version(environ, start_response, path, at, version_id)
+        response = call(self._app, environ)
+        headers = response.headers
         found = _version_of(headers, path)
-        if asked and found is not None:
-            answer.close()
+        if version_id and found is not None:
+            response.close()
             return page(HTTPStatus.NOT_FOUND, "", {VERSION_ID: NULL})(environ, start_response)
-        shown = _shown(answer, path, found) if answer.status in _ABOUT_AN_OBJECT else answer.header_list
-        start_response(answer.status_line, shown)
-        return answer.body
+        shown = _client_headers(response, path, found) if response.status in _OBJECT_STATUSES else response.header_list
+        start_response(response.status_line, shown)
+        return response.body
 
     def _read_version(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, at: Timestamp, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, at: Timestamp, version_id: str
     ) -> Iterable[bytes]:
-        answer = call(self._app, at_version(environ, path, at))
-        headers = answer.headers
-        if answer.is_success and is_deleted(headers.get("content-type", "")):
-            answer.close()
-            marker = {"content-type": headers["content-type"], VERSION_ID: asked}
+        response = call(self._app, at_version(environ, path, at))
+        headers = response.headers
+        if response.is_success and is_deleted(headers.get("content-type", "")):
+            response.close()
+            marker = {"content-type": headers["content-type"], VERSION_ID: version_id}
             return page(HTTPStatus.NOT_FOUND, "", marker)(environ, start_response)
-        shown = [pair for pair in answer.header_list if pair[0] != VERSION_ID]  # Of what a link led to.
-        if answer.is_success or answer.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
-            shown.append((VERSION_ID, asked))
-        start_response(answer.status_line, shown)
-        return answer.body
+        shown = [pair for pair in response.header_list if pair[0] != VERSION_ID]  # Drop the id of a symlink's target.
+        if response.is_success or response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
+            shown.append((VERSION_ID, version_id))
+        start_response(response.status_line, shown)
+        return response.body
 
     # Writing
 
     def _put(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
-        if asked:
-            return self._restore(environ, start_response, path, info, asked)
+        if version_id:
+            return self._restore(environ, start_response, path, info, version_id)
         if not is_enabled(info):
             return self._app(environ, start_response)
-        self._admit(environ, info)
+        self._authorize(environ, info)
         at = self._clock.now()
         data = _data_environ(environ, path, at)
-        answer = call(self._app, data)
-        if not answer.is_success:
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        answer.discard()
+        response = call(self._app, data)
+        if not response.is_success:
+            start_response(response.status_line, response.header_list)
+            return response.body
+        response.discard()
         try:
-            linked = self.link(environ, path, self._version(data, path, at, answer), following(at))
+            linked = self.link(environ, path, self._version(data, path, at, response), following(at))
         except Refused:
             self.remove(internal(environ, "DELETE", version_path(path, at))).discard()
             raise
-        headers = [pair for pair in answer.header_list if pair[0].lower() != "content-length"]
+        headers = [pair for pair in response.header_list if pair[0].lower() != "content-length"]
         if linked.is_success:
-            return Response(answer.status, {**_dict(headers), VERSION_ID: at.normal})(environ, start_response)
-        # The data stays: on some replicas the link may lead to it already.
+            return Response(response.status, {**_dict(headers), VERSION_ID: at.normal})(environ, start_response)
+        # Keep the data, because the link may already point to it on some replicas.
         return Response(linked.status, linked.headers, linked.body)(environ, start_response)
 
     def _restore(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
-        at = parse_id(asked)
+        at = parse_id(version_id)
         if at is None:
             raise BadRequest("The null version cannot be made current: it is what is current, or is nowhere.")
         if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
             raise Refused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
-        self._admit(environ, info)
+        self._authorize(environ, info)
         # Every reader of the object will see the version's content, so the client must be allowed to read it.
         _check_side_effect({**at_version(environ, path, at), "REQUEST_METHOD": "GET"}, info.read_acl)
         version = self.stored(environ, path, at)
@@ -211,80 +221,83 @@ class ObjectVersions:
         if not linked.is_success:
             return Response(linked.status, linked.headers, linked.body)(environ, start_response)
         shown = {name: value for name, value in linked.headers.items() if name != "content-length"}
-        return Response(linked.status, {**shown, "etag": version.etag, VERSION_ID: asked})(environ, start_response)
+        return Response(linked.status, {**shown, "etag": version.etag, VERSION_ID: version_id})(environ, start_response)
 
     def _post(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
-        if asked:
+        if version_id:
             raise BadRequest("POST takes no version-id: only the current version's metadata can be changed.")
         if keys.S3_REQUEST not in environ and sets_expiry(environ) and is_enabled(info):
-            self._admit(environ, info)
+            self._authorize(environ, info)
             if self.current(environ, path).is_plain:
                 # A DELETE would keep this object as a version, but its expiry destroys it.
                 _check_side_effect(null_version_deletion(environ), info.write_acl)
-        answer = call(self._app, environ)
-        link = Link.of(answer.headers, path)
-        if answer.status == HTTPStatus.TEMPORARY_REDIRECT and link is not None and link.is_own_version(path):
-            answer.discard()
-            version = _elsewhere(environ, wsgi_of(link.path(path.version)), is_authorized=True)
-            for key in _OF_THE_LINK:
+        response = call(self._app, environ)
+        link = Link.of(response.headers, path)
+        if response.status == HTTPStatus.TEMPORARY_REDIRECT and link is not None and link.is_own_version(path):
+            response.discard()
+            version = _redirected(environ, wsgi_of(link.path(path.version)), is_authorized=True)
+            for key in _LINK_KEYS:
                 version.pop(key, None)
-            answer = call(self._app, version)
-        start_response(answer.status_line, answer.header_list)
-        return answer.body
+            response = call(self._app, version)
+        start_response(response.status_line, response.header_list)
+        return response.body
 
     def _delete(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
-        if asked:
-            return self._delete_version(environ, start_response, path, info, asked)
+        if version_id:
+            return self._delete_version(environ, start_response, path, info, version_id)
         if not is_enabled(info):
             return self._app(environ, start_response)
-        self._admit(environ, info)
+        self._authorize(environ, info)
         self._keep_current(environ, path)
         at = self.store_marker(environ, path)
         environ["HTTP_X_TIMESTAMP"] = following(at).internal
-        answer = call(self._app, environ)
-        if answer.status in _NOT_STORED:
+        response = call(self._app, environ)
+        if response.status in _NOT_STORED:
             self.remove(internal(environ, "DELETE", version_path(path, at))).discard()
-            start_response(answer.status_line, answer.header_list)
-            return answer.body
-        start_response(answer.status_line, [*answer.header_list, (VERSION_ID, at.normal)])
-        return answer.body
+            start_response(response.status_line, response.header_list)
+            return response.body
+        start_response(response.status_line, [*response.header_list, (VERSION_ID, at.normal)])
+        return response.body
 
     def _delete_version(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, asked: str
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
-        at = parse_id(asked)
+        at = parse_id(version_id)
         if at is None:
-            # What stands under the name itself: an object that is no version, or the link to the current one.
-            answer = call(self._app, {**environ, "QUERY_STRING": without_id(environ)})
-            start_response(answer.status_line, [*answer.header_list, (VERSION_ID, NULL), (CURRENT_ID, NULL)])
-            return answer.body
+            # Delete the object under the name itself: an unversioned object, or the link to the current version.
+            response = call(self._app, {**environ, "QUERY_STRING": without_id(environ)})
+            start_response(response.status_line, [*response.header_list, (VERSION_ID, NULL), (CURRENT_ID, NULL)])
+            return response.body
         current = self.current(environ, path).version
         version = at_version(environ, path, at)
-        shown = {VERSION_ID: asked, CURRENT_ID: current.normal if current is not None else NULL}
+        shown = {VERSION_ID: version_id, CURRENT_ID: current.normal if current is not None else NULL}
         hidden = environ[keys.INFO].container(environ, path.account, versions_container(path.container or ""))
         denied = denial(Request(version), hidden.write_acl)
         if denied is not None:
             denied.headers.update(shown)
             return denied(environ, start_response)
         if current == at:
-            # The link first: a version that nobody points to is found in the list, a link to nothing is an error.
+            # Remove the link first. A version without a link can still be listed, but a dangling link is an error.
             unlinked = call(self._app, internal(environ, "DELETE", environ["PATH_INFO"]))
             unlinked.discard()
             if not (unlinked.is_success or unlinked.status == HTTPStatus.NOT_FOUND):
                 raise Refused(unavailable("The current version could not be unlinked."))
             shown[CURRENT_ID] = NULL
-        answer = self.remove(version)
-        start_response(answer.status_line, [*answer.header_list, *shown.items()])
-        return answer.body
+        response = self.remove(version)
+        start_response(response.status_line, [*response.header_list, *shown.items()])
+        return response.body
 
     # Steps
 
     def store_marker(self, environ: Environ, path: ClientPath, *, is_null: bool = False) -> Timestamp:
-        """A delete marker among the versions; its time. is_null: it is the null version to S3. Raises Refused."""
+        """Stores a delete marker and returns its timestamp. With `is_null`, it is the null version in S3.
+
+        Raises VersioningRefused.
+        """
         at = self._clock.now()
         marker = internal(environ, "PUT", version_path(path, at), x_timestamp=at.internal)
         marker["CONTENT_TYPE"] = DELETED_TYPE
@@ -298,18 +311,21 @@ class ObjectVersions:
         return at
 
     def remove(self, environ: Environ) -> SubResponse:
-        """The one way in which a stored version goes. environ: of its DELETE."""
+        """Sends the DELETE of a stored version. All deletions of versions go through this method."""
         return call(self._app, environ)
 
-    def _admit(self, environ: Environ, info: ContainerInfo) -> None:
-        """What follows is done with the system's rights: the client's are asked here (CVE-2015-1856). Raises
-        Refused."""
+    def _authorize(self, environ: Environ, info: ContainerInfo) -> None:
+        """Checks the client's permissions, because the following steps use the system's (CVE-2015-1856).
+
+        Raises VersioningRefused.
+        """
         denied = denial(Request(environ), info.write_acl)
         if denied is not None:
             raise Refused(denied)
 
     def _keep_current(self, environ: Environ, path: ClientPath) -> None:
-        """Make a version of the current object, if it is not one yet. Raises Refused when that is not confirmed."""
+        """Copies the current object to a version unless it is one. Raises VersioningRefused if that is not
+        confirmed."""
         found = read_current(self._app, environ, environ["PATH_INFO"])
         headers = found.headers
         if found.status == HTTPStatus.NOT_FOUND or is_true(headers.get(VERSIONS_SYMLINK)):
@@ -323,7 +339,7 @@ class ObjectVersions:
         except InvalidTimestamp:
             found.close()
             raise Refused(unavailable("The current object has no timestamp.")) from None
-        # Expiry is for what is current: it leaves the versions behind, as a DELETE does.
+        # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
         stored = store(
             self._app, environ, found, version_path(path, at), expires=False,
             is_null=keys.S3_REQUEST in environ, x_timestamp=at.internal,
@@ -332,21 +348,21 @@ class ObjectVersions:
             raise Refused(unavailable("The current object could not be kept as a version."))
 
     def stored(self, environ: Environ, path: ClientPath, at: Timestamp) -> Version | None:
-        """A version or marker as it is stored; None when there is none. Raises Refused when nobody can say."""
-        answer = read_current(self._app, environ, version_path(path, at), "HEAD")
-        answer.discard()
-        headers = answer.headers
-        if answer.status == HTTPStatus.NOT_FOUND:
+        """Returns a stored version or delete marker, or None. Raises VersioningRefused if it cannot be read."""
+        response = read_current(self._app, environ, version_path(path, at), "HEAD")
+        response.discard()
+        headers = response.headers
+        if response.status == HTTPStatus.NOT_FOUND:
             return None
-        if answer.status != HTTPStatus.OK:
+        if response.status != HTTPStatus.OK:
             raise Refused(unavailable("Whether the version exists could not be found out."))
         etag = headers.get("x-symlink-target-etag") or headers.get("etag", "").strip('"')
         size = int(headers.get("content-length", "0"))
         return Version(at, etag, size, headers.get("content-type", ""), row_etags_of(headers))
 
-    def _version(self, data: Environ, path: ClientPath, at: Timestamp, answer: SubResponse) -> Version:
-        """Of a PUT that has gone through: filters and the proxy have left in its environ what they made of it."""
-        etag = data.get(environ_key(SYS_ETAG)) or answer.headers.get("etag", EMPTY_ETAG).strip('"')
+    def _version(self, data: Environ, path: ClientPath, at: Timestamp, response: SubResponse) -> Version:
+        """Returns the version that a successful PUT stored, from the values that the pipeline left in its environ."""
+        etag = data.get(environ_key(SYS_ETAG)) or response.headers.get("etag", EMPTY_ETAG).strip('"')
         size, content_type = data.get("CONTENT_LENGTH", ""), data.get("CONTENT_TYPE", "")
         if not size:
             head = read_current(self._app, data, version_path(path, at), "HEAD")
@@ -357,11 +373,17 @@ class ObjectVersions:
     def link(
         self, environ: Environ, path: ClientPath, version: Version, stamp: Timestamp, *, keeps: bool = True
     ) -> SubResponse:
-        """Make a version the current one. stamp: the link's own time. keeps: a client's write, which makes a version
-        of what is there; else that is gone with it. Raises Refused when no server has the link."""
+        """Makes a version current by writing the link.
+
+        stamp: The timestamp of the link.
+        keeps: True for a client's write, which first copies the current object to a version. Otherwise the current
+        object is overwritten.
+
+        Raises VersioningRefused if no server has stored the link.
+        """
         assert path.container is not None and path.obj is not None
         put = internal(environ, "PUT", environ["PATH_INFO"], x_timestamp=stamp.internal)
-        for key in _OF_THE_LINK if keeps else ():
+        for key in _LINK_KEYS if keeps else ():
             if key in environ:
                 put[key] = environ[key]
         target = f"{versions_container(path.container)}/{version_name(path.obj, version.at)}"
@@ -372,38 +394,38 @@ class ObjectVersions:
         type_, separator, parameter = version.content_type.partition(";swift_")
         put["CONTENT_TYPE"] = type_
         put[keys.CONTENT_TYPE_PARAMETERS] = separator + parameter
-        unkept: list[Response] = []
+        failures: list[Response] = []
 
         def keep_current() -> Response | None:
             try:
                 self._keep_current(environ, path)
             except Refused as refused:
-                unkept.append(refused.response)
+                failures.append(refused.response)
                 return refused.response
             return None
 
         if keeps:
             put[keys.BEFORE_COMMIT] = keep_current
-        answer = call(self._app, put)
-        text = answer.read(65536)
-        if unkept or answer.status in _NOT_STORED:
-            raise Refused(Response(answer.status, answer.headers, text))
-        answer.body = (text,)
-        return answer
+        response = call(self._app, put)
+        text = response.read(65536)
+        if failures or response.status in _NOT_STORED:
+            raise Refused(Response(response.status, response.headers, text))
+        response.body = (text,)
+        return response
 
     def current(self, environ: Environ, path: ClientPath) -> Current:
-        """Raises Refused when nobody can say."""
-        answer = read_current(self._app, environ, environ["PATH_INFO"], "HEAD")
-        answer.discard()
-        if answer.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+        """Returns the state of the object under its own name. Raises VersioningRefused if it cannot be read."""
+        response = read_current(self._app, environ, environ["PATH_INFO"], "HEAD")
+        response.discard()
+        if response.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
             raise Refused(unavailable("The current version could not be found out."))
-        link = Link.of(_as_stored(answer.headers), path)
+        link = Link.of(_as_stored(response.headers), path)
         found = link.version_id(path) if link is not None else ""
-        stamp = answer.headers.get(CHANGED)
+        timestamp = response.headers.get(CHANGED)
         return Current(
-            answer.status == HTTPStatus.OK,
+            response.status == HTTPStatus.OK,
             Timestamp.parse(found) if found else None,
-            Timestamp.parse(stamp) if stamp else ZERO,
+            Timestamp.parse(timestamp) if timestamp else ZERO,
         )
 
 
@@ -412,17 +434,17 @@ def is_enabled(info: ContainerInfo) -> bool:
 
 
 def asked_id(environ: Environ) -> str:
-    """The version-id of a request; '' for none."""
+    """Returns the version-id of a request, or ''."""
     return requested_version(environ)
 
 
 def null_version_deletion(environ: Environ) -> Environ:
-    """The request that would delete the object in a request's path for good, where versions are kept."""
+    """Returns the request that would permanently delete the object at a request's path in a versioned container."""
     return {**environ, "REQUEST_METHOD": "DELETE", "QUERY_STRING": f"{VERSION_PARAMETER}={NULL}"}
 
 
 def _check_side_effect(environ: Environ, acl: str | None) -> None:
-    """Raises Refused."""
+    """Raises VersioningRefused unless the client may perform this side effect of its request."""
     denied = side_effect_denial(Request(environ), acl)
     if denied is not None:
         raise Refused(denied)
@@ -434,8 +456,8 @@ def version_path(path: ClientPath, at: Timestamp) -> str:
     return wsgi_of(f"/{path.version}/{path.account}/{hidden}/{version_name(path.obj, at)}")
 
 
-def _elsewhere(environ: Environ, target: str, *, is_authorized: bool) -> Environ:
-    """The client's own request, of another name."""
+def _redirected(environ: Environ, target: str, *, is_authorized: bool) -> Environ:
+    """Returns the client's request, redirected to another path."""
     child = {**environ, "PATH_INFO": target, keys.SOURCE: SOURCE, _ALLOW_RESERVED_KEY: "true"}
     for key in (keys.PATH, keys.ACL, keys.AUTHORIZE_OVERRIDE):
         child.pop(key, None)
@@ -445,22 +467,25 @@ def _elsewhere(environ: Environ, target: str, *, is_authorized: bool) -> Environ
 
 
 def at_version(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
-    """The client's own request, of a version, with the client's rights there: whoever was let in by a path has them at
-    that path alone. What another filter asks with the system's rights goes on with these."""
+    """Returns the client's request, redirected to a version.
+
+    The request is authorized again at the version's path, because a pre-authorization only covers its own path. A
+    system request from another filter keeps its permissions.
+    """
     is_authorized = keys.SOURCE in environ and keys.AUTHORIZE_OVERRIDE in environ
-    child = _elsewhere(environ, version_path(path, at), is_authorized=is_authorized)
+    child = _redirected(environ, version_path(path, at), is_authorized=is_authorized)
     child["QUERY_STRING"] = without_id(environ)
     return child
 
 
 def _data_environ(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
-    """The client's PUT as the PUT of a version."""
-    child = _elsewhere(environ, version_path(path, at), is_authorized=True)
+    """Converts the client's PUT into the PUT of a version."""
+    child = _redirected(environ, version_path(path, at), is_authorized=True)
     child.pop(keys.CONDITION, None)
     child[keys.NEVER_EXPIRES] = True
     child["HTTP_X_TIMESTAMP"] = at.internal
     if is_true(child.pop("HTTP_X_DETECT_CONTENT_TYPE", None)) or not child.get("CONTENT_TYPE"):
-        # The proxy would guess by the name of the version, which has no ending.
+        # The proxy would guess from the version's name, which has no file extension.
         child["CONTENT_TYPE"] = guess_media_type(path.obj or "") or ""
     return child
 
@@ -470,7 +495,7 @@ def without_id(environ: Environ) -> str:
 
 
 def _version_of(headers: dict[str, str], path: ClientPath) -> str | None:
-    """The id of the version that an answer is about, when its object is a link to one."""
+    """Returns the id of the version that a response is for, or None if the object is not a link to a version."""
     followed = headers.get(VERSION_PATH)
     if followed is None:
         link = Link.of(_as_stored(headers), path)
@@ -484,15 +509,15 @@ def _version_of(headers: dict[str, str], path: ClientPath) -> str | None:
 
 
 def _as_stored(headers: dict[str, str]) -> dict[str, str]:
-    """The headers of an answer about a link itself (symlink=get), as Link.of takes them."""
+    """Converts the headers of a symlink=get response to the form that SymlinkTarget.of() expects."""
     target = headers.get("x-symlink-target")
     return {**headers, SYS_TARGET: target} if target else headers
 
 
-def _shown(answer: SubResponse, path: ClientPath, version_id: str | None) -> list[tuple[str, str]]:
-    """The headers that the client sees: with the version's id, and no trace of where the version is stored."""
+def _client_headers(response: SubResponse, path: ClientPath, version_id: str | None) -> list[tuple[str, str]]:
+    """Returns the headers for the client, with the version id and without the version's storage location."""
     found = []
-    for name, value in answer.header_list:
+    for name, value in response.header_list:
         lower = name.lower()
         if name == VERSION_ID or lower in (VERSION_PATH, VERSIONS_SYMLINK, LOOP_EXTEND, ALLOW_RESERVED):
             continue

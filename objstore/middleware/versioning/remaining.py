@@ -1,6 +1,6 @@
-"""What a DELETE leaves of an object's versions: for whoever deletes what an object points at along with it.
+"""The versions of an object that remain after a DELETE, for callers that also delete what the object references.
 
-All three kinds of versions are known here; names are text, /container/object, and may be those of the system.
+All three versioning modes are handled. Names are text in the form /container/object, and may be reserved names.
 """
 
 from __future__ import annotations
@@ -22,8 +22,11 @@ def name_of_version(path: ClientPath, at: Timestamp) -> str:
 
 
 def is_kept(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
-    """Whether what a DELETE takes away is a version afterwards. asked: its version-id, '' for none; is_link: the name
-    leads to a version."""
+    """Returns whether the object that a DELETE removes remains as a version.
+
+    asked: The version-id of the DELETE, or ''.
+    is_link: Whether the object is a link to a version.
+    """
     if info.sysmeta.get("versions-container"):
         return asked in ("", NULL) and (is_link or (is_enabled(info) and not asked))
     found = location_of(info)
@@ -31,8 +34,10 @@ def is_kept(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
 
 
 def other_versions(app: WSGIApp, environ: Environ, path: ClientPath, info: ContainerInfo, asked: str) -> Iterator[str]:
-    """Names of all versions that are there after a DELETE, the newest first. asked: its version-id, '' for none. Raises
-    Unlisted."""
+    """Yields the names of all versions that remain after a DELETE, newest first. Raises ListingFailed.
+
+    asked: The version-id of the DELETE, or ''.
+    """
     if info.sysmeta.get("versions-container"):
         at = parse_id(asked) if asked else None
         gone = None if at is None else name_of_version(path, at)

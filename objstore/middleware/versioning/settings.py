@@ -1,4 +1,4 @@
-"""Settings of [filter:versioned_writes]."""
+"""The options of [filter:versioned_writes]."""
 
 from __future__ import annotations
 
