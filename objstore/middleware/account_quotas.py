@@ -77,12 +77,12 @@ class AccountQuotas:
         if not found or environ["REQUEST_METHOD"] not in ("PUT", "POST"):
             return None
         if not environ.get(RESELLER):
-            return page(HTTPStatus.FORBIDDEN, "Quotas of an account are set by reseller administrators.")
+            return page(HTTPStatus.FORBIDDEN, "Only reseller administrators can set account quotas.")
         for key in found:
             value = "" if key in self._removing else environ[key]
             if not is_settable(value):
                 name = title(header_name(key))
-                return page(HTTPStatus.BAD_REQUEST, f"Invalid quota: {name} is a whole number, or nothing.")
+                return page(HTTPStatus.BAD_REQUEST, f"Invalid quota: {name} must be a whole number or empty.")
             target = self._removing.get(key) or self._setting.get(key, key)
             del environ[key]
             environ[target] = value.strip()

@@ -150,7 +150,7 @@ def _record_count(data: bytes, size: int) -> int:
             raise tarfile.ReadError("a pax header has a malformed record")
         count, position = count + 1, end
     if count <= _RECORDS_MAX and data[position:].strip(b"\0"):
-        raise tarfile.ReadError("a pax header has data behind its last record")
+        raise tarfile.ReadError("a pax header has data after its last record")
     if sum(len(digits) ** 2 for digits in _DIGITS.findall(data)) > _DIGIT_STEPS_MAX:
         raise tarfile.ReadError("a pax header has too many digits in a row")
     return count
@@ -182,7 +182,7 @@ class _Archive(tarfile.TarFile):
             try:
                 header = tarfile.TarInfo.frombuf(block, self.encoding, self.errors)
             except tarfile.HeaderError as error:
-                raise tarfile.ReadError(f"neither a file nor the end of the archive: {error}") from None
+                raise tarfile.ReadError(f"invalid header: {error}") from None
             if header.size < 0:
                 raise tarfile.ReadError("a header has a negative size")
             if header.type not in _EXTENSION_TYPES:

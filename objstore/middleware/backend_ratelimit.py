@@ -39,21 +39,36 @@ _log = logging.getLogger("objstore.backend-ratelimit")
 class BackendRatelimitSettings(Settings):
     """Requests beyond these rates are rejected with 529. Each worker counts separately, and 0 means no limit."""
 
-    requests_per_device_per_second: float = setting("0", decimal(0), "Requests of all methods to a device.")
-    delete_requests_per_device_per_second: float = setting("0", decimal(0), "DELETE requests to a device.")
-    get_requests_per_device_per_second: float = setting("0", decimal(0), "GET requests to a device.")
-    head_requests_per_device_per_second: float = setting("0", decimal(0), "HEAD requests to a device.")
-    post_requests_per_device_per_second: float = setting("0", decimal(0), "POST requests to a device.")
-    put_requests_per_device_per_second: float = setting("0", decimal(0), "PUT requests to a device.")
-    replicate_requests_per_device_per_second: float = setting("0", decimal(0), "REPLICATE requests to a device.")
-    update_requests_per_device_per_second: float = setting("0", decimal(0), "UPDATE requests to a device.")
+    requests_per_device_per_second: float = setting(
+        "0", decimal(0), "Maximum requests per second to a drive, of all methods."
+    )
+    delete_requests_per_device_per_second: float = setting(
+        "0", decimal(0), "Maximum DELETE requests per second to a drive."
+    )
+    get_requests_per_device_per_second: float = setting("0", decimal(0), "Maximum GET requests per second to a drive.")
+    head_requests_per_device_per_second: float = setting(
+        "0", decimal(0), "Maximum HEAD requests per second to a drive."
+    )
+    post_requests_per_device_per_second: float = setting(
+        "0", decimal(0), "Maximum POST requests per second to a drive."
+    )
+    put_requests_per_device_per_second: float = setting("0", decimal(0), "Maximum PUT requests per second to a drive.")
+    replicate_requests_per_device_per_second: float = setting(
+        "0", decimal(0), "Maximum REPLICATE requests per second to a drive."
+    )
+    update_requests_per_device_per_second: float = setting(
+        "0", decimal(0), "Maximum UPDATE requests per second to a drive."
+    )
     requests_per_device_rate_buffer: float = setting(
-        "1", decimal(0), "What a quiet device may be asked at once, in seconds of its rate."
+        "1", decimal(0), "The burst that an idle drive accepts, in seconds of its rate."
     )
     backend_ratelimit_conf_path: str = setting(
-        "", text, f"A file with these rates that is read again when it changes; empty: {FILE_NAME} beside swift.conf."
+        "",
+        text,
+        f"A file with these rates, which is reloaded when it changes. If empty, {FILE_NAME} next to swift.conf is "
+        "used.",
     )
-    config_file_reload_interval: float = setting("60", decimal(0), "Seconds between two looks at that file.")
+    config_file_reload_interval: float = setting("60", decimal(0), "Seconds between checks of that file for changes.")
 
     def rates(self) -> dict[str, float]:
         """Returns the non-zero limits in requests per second, by method. The key '' is the limit for all methods."""
@@ -132,10 +147,10 @@ class BackendRatelimit:
         try:
             settings = self._load()
         except (ConfigError, OSError) as error:
-            _log.error("file=%s: the rates stay as they were: %s", self._file, error)
+            _log.error("file=%s: cannot load the file, keeping the previous rates: %s", self._file, error)
             return
         self._apply(settings)
-        _log.info("file=%s rates=%s: read", self._file, settings.rates())
+        _log.info("file=%s rates=%s: rates loaded", self._file, settings.rates())
 
     def _signature(self) -> tuple[int, ...] | None:
         try:

@@ -34,13 +34,20 @@ _VERSIONS = frozenset({"v1", "v1.0"})
 
 @dataclass(frozen=True)
 class BulkSettings(Settings):
-    max_containers_per_extraction: int = setting("10000", number(0), "Containers that one archive may make.")
-    max_failed_extractions: int = setting("1000", number(1), "Files that may fail before an archive is given up.")
-    max_deletes_per_request: int = setting("10000", number(1), "Names in one bulk delete.")
-    max_failed_deletes: int = setting("1000", number(1), "Names that may fail before a bulk delete is given up.")
-    delete_concurrency: int = setting("32", number(1, 100), "DELETEs that one request runs at once.")
+    max_containers_per_extraction: int = setting(
+        "10000", number(0), "Maximum number of containers that one archive may create."
+    )
+    max_failed_extractions: int = setting(
+        "1000", number(1), "Number of failed files after which an extraction is aborted."
+    )
+    max_deletes_per_request: int = setting("10000", number(1), "Maximum number of names in one bulk delete.")
+    max_failed_deletes: int = setting("1000", number(1), "Number of failed names after which a bulk delete is aborted.")
+    delete_concurrency: int = setting("32", number(1, 100), "Number of concurrent DELETEs in one bulk delete.")
     yield_frequency: float = setting(
-        "10", decimal(0.1), "Seconds between the blanks that keep a waiting connection alive.", advanced=True
+        "10",
+        decimal(0.1),
+        "Seconds between the spaces that keep the connection alive during an operation.",
+        advanced=True,
     )
 
 

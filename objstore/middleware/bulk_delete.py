@@ -143,7 +143,7 @@ def _lines(body: RequestBody) -> Iterator[bytes]:
         is_first = False
         if b"\r" in name:
             # This could be two names or one name with a carriage return. A wrong guess could delete the wrong object.
-            raise NotThisText("a carriage return ends no line: end lines with a newline; in a name it is %0D")
+            raise NotThisText("a line contains a carriage return; end lines with a newline, and write %0D in a name")
         if len(line) >= _LINE_BYTES or len(name) > _NAME_BYTES:
             raise _TooMany("Invalid File Name")
         if name:

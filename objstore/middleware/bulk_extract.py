@@ -223,4 +223,4 @@ class _Content:
             yield from self._member.pieces(_PIECE_BYTES)
         except (ArchiveError, BadRequest, ClientDisconnected, ClientTooSlow) as error:
             self.failure = error
-            raise ClientDisconnected("the archive broke off") from error
+            raise ClientDisconnected("the archive is truncated or malformed") from error

@@ -36,25 +36,38 @@ class CacheSettings(Settings):
     memcache_servers: tuple[str, ...] = setting(
         "",
         _server_list,
-        "The memcached servers; empty: those of memcache.conf beside swift.conf, else a cache in each worker.",
+        "The memcached servers. If empty, the servers in memcache.conf next to swift.conf are used. If there are "
+        "none, each worker has its own cache.",
     )
-    memcache_max_connections: int = setting("2", number(1), "Connections of each worker to each server.")
-    connect_timeout: float = setting("0.3", decimal(0.001), "Seconds to connect to a memcached server.", advanced=True)
+    memcache_max_connections: int = setting(
+        "2", number(1), "Maximum number of connections from each worker to each server."
+    )
+    connect_timeout: float = setting(
+        "0.3", decimal(0.001), "Timeout in seconds for connecting to a memcached server.", advanced=True
+    )
     pool_timeout: float = setting("1.0", decimal(0.001), "Seconds to wait for a free connection.", advanced=True)
-    io_timeout: float = setting("2.0", decimal(0.001), "Seconds to wait for the answer to one command.", advanced=True)
-    tries: int = setting("3", number(1), "Servers to try for one command.", advanced=True)
-    error_suppression_limit: int = setting("10", number(1), "Errors after which a server is left alone.", advanced=True)
+    io_timeout: float = setting(
+        "2.0", decimal(0.001), "Timeout in seconds for the response to one command.", advanced=True
+    )
+    tries: int = setting("3", number(1), "Number of servers to try for one command.", advanced=True)
+    error_suppression_limit: int = setting(
+        "10", number(1), "Number of errors after which a server is skipped.", advanced=True
+    )
     error_suppression_interval: float = setting(
-        "60", decimal(1), "Seconds for which a failing server is left alone.", advanced=True
+        "60", decimal(1), "Seconds for which a failing server is skipped.", advanced=True
     )
     memcache_serialization_support: str = setting(
-        "2", choice("2"), "2: JSON. The older forms were pickles and are not supported.", advanced=True
+        "2", choice("2"), "Only 2 (JSON) is supported. The older formats used pickle.", advanced=True
     )
-    local_cache_entries: int = setting("10000", number(1), "Entries of a worker's own cache, without memcached.")
-    tls_enabled: bool = setting("false", boolean, "Speak TLS with memcached.", advanced=True)
-    tls_cafile: str = setting("", text, "Certificates to trust; empty: the system's.", advanced=True)
-    tls_certfile: str = setting("", text, "Our certificate, where memcached asks for one.", advanced=True)
-    tls_keyfile: str = setting("", text, "Its key.", advanced=True)
+    local_cache_entries: int = setting(
+        "10000", number(1), "Maximum number of entries in a worker's own cache, which is used without memcached."
+    )
+    tls_enabled: bool = setting("false", boolean, "Use TLS for connections to memcached.", advanced=True)
+    tls_cafile: str = setting(
+        "", text, "PEM file of the CAs to trust. If empty, the system's CAs are used.", advanced=True
+    )
+    tls_certfile: str = setting("", text, "The client certificate, if memcached requires one.", advanced=True)
+    tls_keyfile: str = setting("", text, "The private key of tls_certfile.", advanced=True)
 
 
 class Cache:

@@ -32,7 +32,7 @@ _CLIENTS_FAULT = (BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow)
 
 @dataclass(frozen=True)
 class CatchErrorsSettings(Settings):
-    trans_id_suffix: str = setting("", text, "Suffix of every transaction id, by which clusters can be told apart.")
+    trans_id_suffix: str = setting("", text, "A suffix for every transaction id, which identifies the cluster.")
 
 
 class CatchErrors:

@@ -52,13 +52,13 @@ def _server(item: str) -> Server:
 @dataclass(frozen=True)
 class CnameLookupSettings(Settings):
     storage_domain: tuple[str, ...] = setting(
-        "example.com", names, "Domains of this cluster; other host names are looked up."
+        "example.com", names, "The domains of this cluster. All other host names are looked up in DNS."
     )
-    lookup_depth: int = setting("1", number(1, 10), "How many aliases in a row are followed.")
+    lookup_depth: int = setting("1", number(1, 10), "Maximum length of a chain of CNAME records.")
     nameservers: tuple[Server, ...] = setting(
         "",
         Kind(_servers, "addresses, each with :port if it is not 53"),
-        "The name servers to ask; empty: those of this machine.",
+        "The name servers to query. If empty, the system's name servers are used.",
     )
     lookup_timeout: float = setting("2", decimal(0.001, 60), "Seconds to wait for each name server.")
 
@@ -105,7 +105,7 @@ class CnameLookup:
                 try:
                     known = self._query(cache, name)
                 except CannotAsk as error:
-                    _log.warning("host=%r name=%r error=%s: not looked up", host, name, error)
+                    _log.warning("host=%r name=%r error=%s: DNS lookup failed", host, name, error)
                     return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"The name {host} cannot be looked up now.")
             if not known or known == name or not _IS_HOST(known):
                 break
@@ -127,7 +127,9 @@ class CnameLookup:
 
 
 def _refusal(host: str) -> Response:
-    return plain(HTTPStatus.BAD_REQUEST, f"The host {host[:253]!r} is not a domain of this store, and no alias of one.")
+    return plain(
+        HTTPStatus.BAD_REQUEST, f"The host {host[:253]!r} is neither a domain of this cluster nor an alias of one."
+    )
 
 
 def _is_address(whole: str, host: str) -> bool:

@@ -60,7 +60,7 @@ class ContainerQuotas:
 def _setting_refusal(environ: Environ) -> Response | None:
     for key, unit in _SET.items():
         if key in environ and not is_settable(environ[key]):
-            return page(HTTPStatus.BAD_REQUEST, f"Invalid {unit} quota: expected a whole number, or nothing.")
+            return page(HTTPStatus.BAD_REQUEST, f"Invalid {unit} quota: expected a whole number or an empty value.")
     return None
 
 

@@ -39,7 +39,7 @@ def _current(text: str) -> tuple[str, str] | None:
     if parts == [""]:
         return None
     if len(parts) != 2 or not all(parts):
-        raise ValueError("no //realm/cluster")
+        raise ValueError("not in the form //realm/cluster")
     return parts[0], parts[1]
 
 
@@ -50,15 +50,15 @@ def _addresses(text: str) -> frozenset[str]:
 @dataclass(frozen=True)
 class ContainerSyncSettings(Settings):
     allow_full_urls: bool = setting(
-        "yes", boolean, "Let containers be synced to URLs of allowed_sync_hosts, not only to clusters of realms."
+        "yes", boolean, "Allow full URLs on allowed_sync_hosts as sync targets, in addition to the clusters of realms."
     )
     current: tuple[str, str] | None = setting(
-        "", Kind(_current, "//realm/cluster"), "Which cluster of which realm this one is, as /info shows it."
+        "", Kind(_current, "//realm/cluster"), "The realm and name of this cluster, as shown in /info."
     )
     allowed_sync_hosts: frozenset[str] = setting(
         "",
         Kind(_addresses, "IP addresses separated by commas"),
-        "Addresses of clusters that do not know realms: their requests need the container's key only.",
+        "Addresses of clusters that do not use realms. Their requests only need the container's key.",
     )
 
 

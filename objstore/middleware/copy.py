@@ -163,7 +163,7 @@ class Copy:
     def _source_environ(self, environ: Environ, version: str, source: _Name) -> Environ:
         if "," in environ.get("HTTP_RANGE", ""):
             # The source would return a multipart body, which is not useful as an object.
-            raise _Refused(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, "A copy takes one range.")
+            raise _Refused(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, "A copy accepts only one range.")
         query = only(environ, _SOURCE_QUERY)
         if _copies_manifest(environ):
             query += "&format=raw"  # Get a static large object's manifest in the form that a PUT accepts.
@@ -185,7 +185,7 @@ class Copy:
         headers = source.headers
         length = headers.get("content-length", "")
         if not length.isdigit() or int(length) > self._size_max:
-            why = f"The source is longer than {self._size_max} bytes, or of a length that is not known."
+            why = f"The source is larger than {self._size_max} bytes, or its length is unknown."
             raise _Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, why)
         environ.setdefault(keys.FINISH, [])
         put = {key: value for key, value in environ.items() if key not in _NOT_FOR_THE_TARGET}
@@ -239,7 +239,7 @@ def _name_in_header(environ: Environ, key: str, account: str) -> _Name:
         if account_key in environ:
             account = text_of(unquote(environ[account_key], encoding="latin-1"))
             if not account or "/" in account:
-                raise BadRequest("an account name may not be empty or hold a slash")
+                raise BadRequest("an account name must not be empty or contain a slash")
         text = text_of(unquote(environ.get(key, ""), encoding="latin-1"))
         found = client_path(wsgi_of(f"/v1/{account}/{text.removeprefix('/')}"))
     except (BadRequest, InvalidName) as error:

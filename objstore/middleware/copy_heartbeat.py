@@ -65,7 +65,7 @@ class CopyReport:
         except Exception as error:  # The 202 has been sent, so the catch_errors filter can no longer handle this.
             response = error_response(error)
             if response is None:
-                _log.exception("a copy under way failed")
+                _log.exception("a copy failed after its response had started")
             status = response.status if response is not None else HTTPStatus.INTERNAL_SERVER_ERROR
             return self._report(status_line(status), [], reason(status).encode())
 

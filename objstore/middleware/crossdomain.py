@@ -25,7 +25,7 @@ _FRAME = """\
 @dataclass(frozen=True)
 class CrossdomainSettings(Settings):
     cross_domain_policy: str = setting(
-        '<allow-access-from domain="*" secure="false" />', text, "The lines inside the policy, as XML."
+        '<allow-access-from domain="*" secure="false" />', text, "The XML content of the cross-domain-policy element."
     )
 
 

@@ -56,9 +56,15 @@ _HEAD_CONCURRENCY = 10
 
 @dataclass(frozen=True)
 class DloSettings(Settings):
-    rate_limit_under_size: int = setting("16384", number(0), "Segments smaller than this count as small.")
-    rate_limit_after_segment: int = setting("10", number(0), "Small segments that are read as fast as they come.")
-    rate_limit_segments_per_sec: float = setting("50", decimal(0), "Small segments a second after those; 0: no limit.")
+    rate_limit_under_size: int = setting(
+        "16384", number(0), "Segments smaller than this many bytes are subject to the rate limit."
+    )
+    rate_limit_after_segment: int = setting(
+        "10", number(0), "Number of small segments that are read before the rate limit applies."
+    )
+    rate_limit_segments_per_sec: float = setting(
+        "50", decimal(0), "Maximum small segments per second after that. 0 means no limit."
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +136,7 @@ class _Segments:
         result.discard()
         headers = result.headers
         if result.status != HTTPStatus.OK:
-            raise SegmentFailed(path, f"answered with {result.status_line}")
+            raise SegmentFailed(path, f"the response was {result.status_line}")
         return _Segment(path, headers.get("etag", "").strip('"'), int(headers.get("content-length", "0")))
 
 
@@ -234,7 +240,7 @@ def _body(environ: Environ, large: LargeObject) -> Response:
         return whole(large)
     if not spans:
         headers = {"content-range": ranges.unsatisfied(large.size), "accept-ranges": "bytes"}
-        return page(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, "The object has no such range.", headers)
+        return page(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, "The requested range is not satisfiable.", headers)
     return partial(large, spans)
 
 

@@ -30,13 +30,15 @@ _FIRST_DASH = re.compile(r"[-_]")
 @dataclass(frozen=True)
 class DomainRemapSettings(Settings):
     storage_domain: tuple[str, ...] = setting("example.com", names, "Domains whose subdomains name accounts.")
-    path_root: str = setting("v1", text, "The first part of a path, before the account.")
-    reseller_prefixes: tuple[str, ...] = setting("AUTH", names, "Prefixes of accounts, whose case and _ are restored.")
-    default_reseller_prefix: str = setting("", text, "The prefix that is put before accounts that have none.")
+    path_root: str = setting("v1", text, "The path component that precedes the account.")
+    reseller_prefixes: tuple[str, ...] = setting(
+        "AUTH", names, "Account prefixes whose case and underscore are restored from the host name."
+    )
+    default_reseller_prefix: str = setting("", text, "The prefix to add to accounts that have none.")
     mangle_client_paths: bool = setting(
         "no",
         boolean,
-        "Take /v1/container/object of such a host for container/object: for old clients only.",
+        "Remove a leading /v1 from the paths of remapped hosts. Only old clients need this.",
         advanced=True,
     )
 

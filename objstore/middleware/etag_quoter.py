@@ -24,7 +24,9 @@ _KINDS = ("ACCOUNT", "CONTAINER")
 
 @dataclass(frozen=True)
 class EtagQuoterSettings(Settings):
-    enable_by_default: bool = setting("no", boolean, "Quote Etags where neither account nor container says anything.")
+    enable_by_default: bool = setting(
+        "no", boolean, "Quote ETags unless the account or the container specifies otherwise."
+    )
 
 
 class EtagQuoter:

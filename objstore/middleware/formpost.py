@@ -42,7 +42,9 @@ _TEXT = "text/plain"
 @dataclass(frozen=True)
 class FormpostSettings(Settings):
     allowed_digests: tuple[str, ...] = setting(
-        "sha1 sha256 sha512", words(DIGEST_BYTES), "Hashes that a signature may use; sha1 is for old forms."
+        "sha1 sha256 sha512",
+        words(DIGEST_BYTES),
+        "Hash algorithms that a signature may use. sha1 is only needed for old forms.",
     )
 
 
@@ -167,7 +169,7 @@ class _Content:
             raise ClientDisconnected("the file is longer than its form allows") from error
         except FormError as error:
             self.failure = error
-            raise ClientDisconnected("the form broke off") from error
+            raise ClientDisconnected("the form is truncated or malformed") from error
 
 
 def _number(fields: dict[str, str], name: str, *, missing: int | None = None) -> int:

@@ -35,7 +35,7 @@ _PRIVATE = re.compile(
 )
 _ENCRYPTION_HEADERS = frozenset({"X-Object-Sysmeta-Crypto-Body-Meta", "X-Object-Transient-Sysmeta-Crypto-Meta"})
 """The headers of encrypted objects, as the proxy spells them. The encryption filter removes all of them."""
-_NO_DECRYPTION = "This object is encrypted, and this proxy has no filter that decrypts it."
+_NO_DECRYPTION = "This object is encrypted, but this proxy is not configured to decrypt it."
 _log = logging.getLogger("objstore.gatekeeper")
 _ALLOW_RESERVED = "HTTP_X_ALLOW_RESERVED_NAMES"
 _BACKEND_ALLOW_RESERVED = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
@@ -44,12 +44,15 @@ _BACKEND_ALLOW_RESERVED = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
 @dataclass(frozen=True)
 class GatekeeperSettings(Settings):
     shunt_inbound_x_timestamp: bool = setting(
-        "true", boolean, "Move a client's X-Timestamp aside, so that it cannot date its own writes."
+        "true",
+        boolean,
+        "Move a client's X-Timestamp to a backend header, so that clients cannot choose the timestamps of their "
+        "writes.",
     )
     allow_reserved_names_header: bool = setting(
         "false",
         boolean,
-        "Let clients reach reserved names with X-Allow-Reserved-Names: only for operators' own tools.",
+        "Let clients access reserved names with X-Allow-Reserved-Names. Enable this only for operator tools.",
         advanced=True,
     )
 
@@ -97,7 +100,9 @@ class Gatekeeper:
         close = getattr(body, "close", None)
         if close is not None:
             close()
-        _log.error("path=%r: encrypted, and the pipeline has no filter `encryption`", environ["PATH_INFO"])
+        _log.error(
+            "path=%r: the object is encrypted, but the pipeline has no `encryption` filter", environ["PATH_INFO"]
+        )
         return () if environ["REQUEST_METHOD"] == "HEAD" else refused
 
 

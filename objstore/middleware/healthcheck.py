@@ -22,7 +22,7 @@ _PATH = "/healthcheck"
 @dataclass(frozen=True)
 class HealthcheckSettings(Settings):
     disable_path: str = setting(
-        "", text, "Answer 503 while a file of this path exists: take a server out of rotation before its restart."
+        "", text, "Return 503 while this file exists. Use it to take a server out of rotation before a restart."
     )
 
 

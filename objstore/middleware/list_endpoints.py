@@ -45,7 +45,7 @@ class ListEndpointsSettings(Settings):
     """Reports which servers store an account, container or object, for programs that run close to the data. Only local
     clients and reseller administrators are served."""
 
-    list_endpoints_path: str = setting("/endpoints/", text, "The path at which it answers.")
+    list_endpoints_path: str = setting("/endpoints/", text, "The URL path of the endpoint.")
 
 
 class ListEndpoints:
@@ -65,11 +65,11 @@ class ListEndpoints:
     def _respond(self, environ: Environ, rest: str) -> Response:
         """Returns the response for `rest`, the part of the path after the root, including its leading slash."""
         if environ["REQUEST_METHOD"] != "GET":
-            return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is answered here.", {"allow": "GET"})
+            return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is allowed.", {"allow": "GET"})
         first = rest.split("/", 2)[1]
         version = first if _IS_VERSION(first) else ""
         if version and version not in (*_V1, *_V2):
-            return page(HTTPStatus.BAD_REQUEST, f"Unknown version {version}; known are v1 and v2.")
+            return page(HTTPStatus.BAD_REQUEST, f"Unknown version {version}. The supported versions are v1 and v2.")
         path = client_path(rest if version else f"/v1{rest}")
         if path is None or path.account is None:
             why = f"Expected {self._root}/[version/]account[/container[/object]]"
@@ -78,7 +78,7 @@ class ListEndpoints:
         if path.obj is not None and path.container is not None:
             info = environ[INFO].container(environ, path.account, path.container)
             if not info.exists:
-                return page(HTTPStatus.NOT_FOUND, "There is no such container, so no policy to tell the servers by.")
+                return page(HTTPStatus.NOT_FOUND, "The container does not exist, so its storage policy is unknown.")
             ring_name = f"{_OBJECT}-{info.policy_index}" if info.policy_index else _OBJECT
             headers = dict([of_policy(info.policy_index)])
         elif path.container is not None:

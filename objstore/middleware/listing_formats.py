@@ -59,7 +59,9 @@ class ListingFormats:
             refusal = Response(HTTPStatus.BAD_REQUEST, {"content-type": _TEXT}, b'"format" parameter not valid UTF-8')
             return refusal(environ, start_response)
         if media_type is None:
-            return page(HTTPStatus.NOT_ACCEPTABLE, f"Listings are {', '.join(_OFFERED)}")(environ, start_response)
+            return page(HTTPStatus.NOT_ACCEPTABLE, f"Listings are available as {', '.join(_OFFERED)}")(
+                environ, start_response
+            )
         environ["QUERY_STRING"] = _with_json(environ.get("QUERY_STRING", ""))
         if method == "HEAD" or media_type == _JSON:
             return self._relabelled(environ, start_response, media_type, varies)

@@ -108,11 +108,12 @@ class Metrics:
     def _respond(self, environ: Environ) -> Response:
         if self._may_see is not None and not self._may_see(environ):
             why = (
-                "Only for operators: with the token that objstore metrics prints, or that of a reseller administrator."
+                "This endpoint is for operators. Use the token that objstore metrics prints, or the token of a "
+                "reseller administrator."
             )
             return page(HTTPStatus.UNAUTHORIZED, why, {"www-authenticate": 'Bearer realm="metrics"'})
         if environ["REQUEST_METHOD"] != "GET":
-            return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is answered here.", {"allow": "GET"})
+            return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is allowed.", {"allow": "GET"})
         headers = {"content-type": exposition.CONTENT_TYPE, "cache-control": "no-store"}
         return Response(HTTPStatus.OK, headers, self._report.text())
 
@@ -142,7 +143,7 @@ class MetricsSettings(Settings):
     """Serves Prometheus metrics at /metrics. Requests need the token that `objstore metrics` prints, or the token of a
     reseller administrator."""
 
-    enabled: bool = setting("yes", boolean, "no: the path is as unknown as any other.")
+    enabled: bool = setting("yes", boolean, "Serve /metrics. If disabled, the path is handled like any other.")
 
 
 @reads(MetricsSettings)

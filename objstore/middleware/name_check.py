@@ -30,10 +30,12 @@ def _expression(value: str) -> re.Pattern[str] | None:
 
 @dataclass(frozen=True)
 class NameCheckSettings(Settings):
-    forbidden_chars: str = setting("'\"`<>", text, "Characters that no new name may hold.")
-    maximum_length: int = setting("255", number(1), "Characters of the longest path that may be made.")
+    forbidden_chars: str = setting("'\"`<>", text, "Characters that new names must not contain.")
+    maximum_length: int = setting("255", number(1), "Maximum length of a new path, in characters.")
     forbidden_regexp: re.Pattern[str] | None = setting(
-        r"/\./|/\.\./|/\.$|/\.\.$", Kind(_expression, "a regular expression"), "What no new path may match."
+        r"/\./|/\.\./|/\.$|/\.\.$",
+        Kind(_expression, "a regular expression"),
+        "A regular expression that new paths must not match.",
     )
 
 

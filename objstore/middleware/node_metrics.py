@@ -29,54 +29,64 @@ from objstore.runtime.exposition import Definition, Family
 T = TypeVar("T")
 _RING_SUFFIX = ".ring.gz"
 
-BUILD = Definition("objstore_build_info", "gauge", "Always 1; the label has the release that runs.", ("version",))
+BUILD = Definition("objstore_build_info", "gauge", "Always 1. The label contains the running release.", ("version",))
 RING = Definition(
-    "objstore_ring_version", "gauge", "Version of a ring file; the same on all nodes, or they disagree.", ("ring",)
+    "objstore_ring_version", "gauge", "Version of a ring file. It should be the same on all nodes.", ("ring",)
 )
 CERTIFICATE = Definition(
-    "objstore_certificate_expiry_timestamp_seconds", "gauge", "When the certificate of this server's TLS ends."
+    "objstore_certificate_expiry_timestamp_seconds", "gauge", "Expiry time of this server's TLS certificate."
 )
 DRIVE_SIZE = Definition("objstore_drive_size_bytes", "gauge", "Size of a drive.", ("device",))
-DRIVE_AVAILABLE = Definition("objstore_drive_available_bytes", "gauge", "Bytes of a drive that are free.", ("device",))
+DRIVE_AVAILABLE = Definition("objstore_drive_available_bytes", "gauge", "Free space on a drive.", ("device",))
 DRIVE_MOUNTED = Definition(
-    "objstore_drive_mounted", "gauge", "1 if it is mounted and answers; 0: nothing on it is served.", ("device",)
+    "objstore_drive_mounted",
+    "gauge",
+    "1 if the drive is mounted and responsive, or 0 if it is not being served.",
+    ("device",),
 )
 DRIVE_ERRORS = Definition(
-    "objstore_drive_errors", "gauge", "Errors in the kernel's log, as objstore-drive-audit has last seen.", ("device",)
+    "objstore_drive_errors",
+    "gauge",
+    "Kernel log errors for a drive, as of the last objstore-drive-audit run.",
+    ("device",),
 )
 QUARANTINED = Definition(
-    "objstore_quarantined_items", "gauge", "What lies in quarantine; kind: account, container, object.", ("kind",)
+    "objstore_quarantined_items",
+    "gauge",
+    "Number of quarantined items, by kind (account, container or object).",
+    ("kind",),
 )
 PENDINGS = Definition(
-    "objstore_async_pendings", "gauge", "Rows of containers that an object server still has to deliver."
+    "objstore_async_pendings", "gauge", "Number of container updates that an object server has yet to deliver."
 )
 OLDEST_PENDING = Definition(
     "objstore_async_pending_oldest_timestamp_seconds",
     "gauge",
-    "When the oldest row was written that could not be delivered.",
+    "Time of the oldest container update that could not be delivered.",
 )
 REPLICATED = Definition(
-    "objstore_replication_timestamp_seconds", "gauge", "End of the last whole pass of a replicator.", ("kind",)
+    "objstore_replication_timestamp_seconds", "gauge", "End time of a replicator's last complete pass.", ("kind",)
 )
 PASS_STARTED = Definition(
     "objstore_daemon_pass_start_timestamp_seconds",
     "gauge",
-    "When a daemon's last pass began that has ended.",
+    "Start time of a daemon's last finished pass.",
     ("daemon",),
 )
 PASS_TOOK = Definition(
-    "objstore_daemon_pass_duration_seconds", "gauge", "How long a daemon's last pass took.", ("daemon",)
+    "objstore_daemon_pass_duration_seconds", "gauge", "Duration of a daemon's last pass.", ("daemon",)
 )
 PASS_FAILURES = Definition(
-    "objstore_daemon_pass_failures", "gauge", "What failed in a daemon's last pass.", ("daemon",)
+    "objstore_daemon_pass_failures", "gauge", "Number of failures in a daemon's last pass.", ("daemon",)
 )
 DONE = Definition(
-    "objstore_daemon_items_total", "counter", "What a daemon has done, by result: jobs, success, failures and others.",
+    "objstore_daemon_items_total", "counter",
+    "Items that a daemon has processed, by result (jobs, success, failures and others).",
     ("daemon", "result"),
 )  # fmt: skip
 LOOKED = Definition(
     "objstore_node_seen_timestamp_seconds", "gauge",
-    "When drives, daemons and rings were last looked at; it stands still while a drive does not answer.",
+    "Time of the last check of drives, daemons and rings. It stops while a drive is unresponsive.",
 )  # fmt: skip
 OF_EVERY_SERVER = (LOOKED, BUILD, RING, CERTIFICATE)
 OF_STORAGE_SERVERS = (

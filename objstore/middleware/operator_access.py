@@ -31,7 +31,10 @@ def refusal(environ: Environ) -> Response | None:
     """Returns None for an operator's request, or else a 403. Must run after the auth filter, which sets RESELLER."""
     if environ.get(RESELLER) or _is_local(environ):
         return None
-    why = "Only for operators: ask from the machine itself, or with the token of a reseller administrator."
+    why = (
+        "This endpoint is for operators. Send the request from the node itself, or with the token of a reseller "
+        "administrator."
+    )
     return page(HTTPStatus.FORBIDDEN, why)
 
 

@@ -17,32 +17,32 @@ _MAY_REPEAT = frozenset({"proxy_logging"})
 
 
 MANDATORY = {
-    "catch_errors": "every answer needs a transaction id, and no exception may reach a client",
-    "gatekeeper": "without it clients could send the cluster's own headers",
-    "s3api": "without it S3 clients find nothing here; to refuse them, say enabled = no in [filter:s3api]",
-    "metrics": "without it Prometheus finds nothing here; if it shall not, say enabled = no in [filter:metrics]",
+    "catch_errors": "every response needs a transaction id, and no exception may reach a client",
+    "gatekeeper": "without it clients could send internal headers",
+    "s3api": "without it S3 requests are not served; to disable S3, set enabled = no in [filter:s3api]",
+    "metrics": "without it /metrics is not served; to disable it, set enabled = no in [filter:metrics]",
     "listing_formats": "without it every listing is JSON",
     "copy": "without it COPY and X-Copy-From are ignored",
     "slo": "without it a manifest would be stored and read as plain data",
     "dlo": "without it X-Object-Manifest would be stored and never followed",
-    "versioned_writes": "without it versions that were asked for would be lost by the next PUT",
-    "symlink": "without it links would read as empty objects",
+    "versioned_writes": "without it a PUT to a versioned container would destroy the previous version",
+    "symlink": "without it symlinks would read as empty objects",
 }
 """The filters without which responses would be wrong or unsafe, each with the reason."""
 _RANKS = {each.name: rank for rank, each in enumerate(PROXY_FILTERS)}
 
 # (earlier, later, reason): if both filters are in the pipeline, they must be in this order.
 _ORDER = (
-    ("gatekeeper", "proxy_logging", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "memcache", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "listing_formats", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "tempauth", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "ldapauth", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "authtoken", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "copy", "headers must be cleaned before anything reads them"),
-    ("gatekeeper", "s3api", "headers must be cleaned before anything reads them"),
+    ("gatekeeper", "proxy_logging", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "memcache", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "listing_formats", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "tempauth", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "ldapauth", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "authtoken", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "copy", "internal headers must be removed before any filter reads them"),
+    ("gatekeeper", "s3api", "internal headers must be removed before any filter reads them"),
     *(
-        ("s3api", name, "it asks for what S3 clients want in the words of the Storage API")
+        ("s3api", name, "it translates S3 requests into Swift API requests")
         for name in (
             "cname_lookup",
             "domain_remap",
@@ -60,68 +60,71 @@ _ORDER = (
             "versioned_writes",
         )
     ),
-    ("memcache", "authtoken", "what Keystone said is kept in the cache"),
-    ("authtoken", "keystoneauth", "who asks is found out before it is judged"),
-    ("keystoneauth", "tempauth", "accounts that are no project's are left to tempauth behind it"),
-    ("keystoneauth", "ldapauth", "accounts that are no project's are left to tempauth behind it"),
-    ("tempurl", "authtoken", "a link needs no token"),
+    ("memcache", "authtoken", "validated tokens are stored in the cache"),
+    ("authtoken", "keystoneauth", "a client must be authenticated before it is authorized"),
+    ("keystoneauth", "tempauth", "accounts that do not belong to a Keystone project are left to the later auth filter"),
+    ("keystoneauth", "ldapauth", "accounts that do not belong to a Keystone project are left to the later auth filter"),
+    ("tempurl", "authtoken", "a temporary URL needs no token"),
     ("formpost", "authtoken", "a signed form needs no token"),
-    ("container_sync", "authtoken", "what another cluster signs needs no token"),
-    ("bulk", "authtoken", "what a bulk request asks for is authorized one by one"),
+    ("container_sync", "authtoken", "a request signed by another cluster needs no token"),
+    ("bulk", "authtoken", "each subrequest of a bulk request is authorized separately"),
     ("memcache", "tempauth", "tokens and users are looked up in the cache"),
     ("s3api", "metrics", "the host of a request may name a bucket"),
     ("domain_remap", "metrics", "the host of a request may name a container"),
-    *(("metrics", name, "its token is no user's") for name in ("authtoken", "keystoneauth", "ldapauth", "tempauth")),
+    *(
+        ("metrics", name, "the metrics token is not a user's token")
+        for name in ("authtoken", "keystoneauth", "ldapauth", "tempauth")
+    ),
     ("listing_formats", "copy", "listings are converted at the edge"),
-    ("cname_lookup", "domain_remap", "an alias stands for a host that domain_remap knows"),
-    ("cname_lookup", "listing_formats", "a listing is known by its path"),
-    ("domain_remap", "listing_formats", "a listing is known by its path"),
-    ("listing_formats", "staticweb", "pages are made of listings in JSON"),
-    ("bulk", "tempauth", "what a bulk request asks for is authorized one by one"),
-    ("bulk", "ldapauth", "what a bulk request asks for is authorized one by one"),
-    ("bulk", "keystoneauth", "what a bulk request asks for is authorized one by one"),
-    ("container_sync", "tempauth", "what another cluster signs needs no token"),
-    ("container_sync", "ldapauth", "what another cluster signs needs no token"),
-    ("container_sync", "keystoneauth", "what another cluster signs needs no token"),
-    ("tempurl", "tempauth", "a link is its own authorization"),
-    ("tempurl", "ldapauth", "a link is its own authorization"),
-    ("tempurl", "keystoneauth", "a link is its own authorization"),
+    ("cname_lookup", "domain_remap", "an alias must be resolved to a host that domain_remap recognizes"),
+    ("cname_lookup", "listing_formats", "listings are recognized by their path"),
+    ("domain_remap", "listing_formats", "listings are recognized by their path"),
+    ("listing_formats", "staticweb", "directory pages are rendered from JSON listings"),
+    ("bulk", "tempauth", "each subrequest of a bulk request is authorized separately"),
+    ("bulk", "ldapauth", "each subrequest of a bulk request is authorized separately"),
+    ("bulk", "keystoneauth", "each subrequest of a bulk request is authorized separately"),
+    ("container_sync", "tempauth", "a request signed by another cluster needs no token"),
+    ("container_sync", "ldapauth", "a request signed by another cluster needs no token"),
+    ("container_sync", "keystoneauth", "a request signed by another cluster needs no token"),
+    ("tempurl", "tempauth", "a temporary URL is its own authorization"),
+    ("tempurl", "ldapauth", "a temporary URL is its own authorization"),
+    ("tempurl", "keystoneauth", "a temporary URL is its own authorization"),
     ("formpost", "tempauth", "a signed form is its own authorization"),
     ("formpost", "ldapauth", "a signed form is its own authorization"),
     ("formpost", "keystoneauth", "a signed form is its own authorization"),
-    ("tempauth", "staticweb", "a site is for who comes without a token"),
-    ("ldapauth", "staticweb", "a site is for who comes without a token"),
-    ("keystoneauth", "staticweb", "a site is for who comes without a token"),
-    ("tempauth", "list_endpoints", "only the auth filter knows who is a reseller administrator"),
-    ("keystoneauth", "list_endpoints", "only the auth filter knows who is a reseller administrator"),
-    ("tempauth", "xprofile", "only the auth filter knows who is a reseller administrator"),
-    ("keystoneauth", "xprofile", "only the auth filter knows who is a reseller administrator"),
-    ("tempauth", "account_quotas", "quotas are set by who the auth filter says is a reseller administrator"),
-    ("ldapauth", "account_quotas", "quotas are set by who the auth filter says is a reseller administrator"),
-    ("keystoneauth", "account_quotas", "quotas are set by who the auth filter says is a reseller administrator"),
+    ("tempauth", "staticweb", "websites are served only to clients that are not authenticated"),
+    ("ldapauth", "staticweb", "websites are served only to clients that are not authenticated"),
+    ("keystoneauth", "staticweb", "websites are served only to clients that are not authenticated"),
+    ("tempauth", "list_endpoints", "the auth filter identifies reseller administrators"),
+    ("keystoneauth", "list_endpoints", "the auth filter identifies reseller administrators"),
+    ("tempauth", "xprofile", "the auth filter identifies reseller administrators"),
+    ("keystoneauth", "xprofile", "the auth filter identifies reseller administrators"),
+    ("tempauth", "account_quotas", "the auth filter identifies the reseller administrators who may set quotas"),
+    ("ldapauth", "account_quotas", "the auth filter identifies the reseller administrators who may set quotas"),
+    ("keystoneauth", "account_quotas", "the auth filter identifies the reseller administrators who may set quotas"),
     ("copy", "container_quotas", "a copy counts by the size of its source"),
     ("copy", "account_quotas", "a copy counts by the size of its source"),
-    ("tempauth", "copy", "a copy is authorized on both sides by what the auth filter left"),
-    ("ldapauth", "copy", "a copy is authorized on both sides by what the auth filter left"),
-    ("keystoneauth", "copy", "a copy is authorized on both sides by what the auth filter left"),
-    ("bulk", "read_only", "what a bulk request writes is written one by one"),
-    ("slo", "read_only", "deleting a large object deletes segments, which may lie elsewhere"),
-    ("copy", "slo", "a copy of a large object is a copy of what it reads as"),
-    ("copy", "versioned_writes", "what a copy replaces has to become a version"),
+    ("tempauth", "copy", "the auth filter authorizes both the source and the target of a copy"),
+    ("ldapauth", "copy", "the auth filter authorizes both the source and the target of a copy"),
+    ("keystoneauth", "copy", "the auth filter authorizes both the source and the target of a copy"),
+    ("bulk", "read_only", "each write of a bulk request is checked separately"),
+    ("slo", "read_only", "deleting a large object deletes segments, which may be in other containers"),
+    ("copy", "slo", "copying a large object copies its content"),
+    ("copy", "versioned_writes", "the object that a copy replaces must become a version"),
     ("slo", "versioned_writes", "a version of a large object is its manifest"),
     ("dlo", "versioned_writes", "a version of a large object is its manifest"),
-    ("versioned_writes", "symlink", "the current version is a link"),
+    ("versioned_writes", "symlink", "the current version is a symlink"),
     *(
-        (name, "encryption", "what it reads and writes has to be plain text")
+        (name, "encryption", "it must read and write plaintext")
         for name in ("bulk", "staticweb", "copy", "slo", "dlo", "versioned_writes", "symlink")
     ),
-    *((name, "encryption", "encryption takes its keys from what stands before it") for name in KEYMASTERS),
+    *((name, "encryption", "encryption gets its keys from the keymaster") for name in KEYMASTERS),
 )
 
 # (filter, the filter that it requires, reason)
 _NEEDS = (
-    ("keystoneauth", "authtoken", "without it nobody says who asks, and everybody is refused"),
-    ("authtoken", "keystoneauth", "without it nobody judges what the user of a token may do"),
+    ("keystoneauth", "authtoken", "without it no client is authenticated, and all clients are denied"),
+    ("authtoken", "keystoneauth", "without it the users of valid tokens are not authorized"),
 )
 
 
@@ -158,15 +161,15 @@ def problems(names: Sequence[str]) -> list[str]:
     if not known:
         return ["the pipeline is empty; it must end with the proxy-server application"]
     if known[0] != "catch_errors" and "catch_errors" in known:
-        found.append("catch_errors must be the first filter, or what fails before it has no transaction id")
+        found.append("catch_errors must be the first filter, or failures in earlier filters have no transaction id")
     for name in sorted({name for name in known if known.count(name) > 1 and name not in _MAY_REPEAT}):
-        found.append(f"{name} stands in the pipeline {known.count(name)} times; once is right")
+        found.append(f"{name} appears in the pipeline {known.count(name)} times; it must appear only once")
     masters = [name for name in KEYMASTERS if name in known]
     if "encryption" in known and len(masters) != 1:
         found.append(f"encryption needs one of {', '.join(KEYMASTERS)} before it; there are {len(masters)}")
     for earlier, later, why in _ORDER:
         if earlier in known and later in known and known.index(earlier) > known.index(later):
-            found.append(f"{earlier} must stand before {later}: {why}")
+            found.append(f"{earlier} must come before {later}: {why}")
     for name, needed, why in _NEEDS:
         if name in known and needed not in known:
             found.append(f"{name} needs {needed} in the pipeline: {why}")

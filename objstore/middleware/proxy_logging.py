@@ -57,7 +57,7 @@ def _header_names(value: str) -> tuple[str, ...]:
 
 
 def _unless_empty(kind: Kind) -> Kind:
-    return Kind(lambda value: kind.parse(value) if value else None, f"{kind.expected}, or nothing")
+    return Kind(lambda value: kind.parse(value) if value else None, f"{kind.expected}, or an empty value")
 
 
 _line = Kind(_template, "a template of known fields")
@@ -73,35 +73,47 @@ _rate = _unless_empty(decimal(0, 1))
 @dataclass(frozen=True)
 class ProxyLoggingSettings(StatsdSettings):
     log_msg_template: str = setting(
-        DEFAULT_TEMPLATE, _line, "The access line, with fields in braces; {path.anonymized} is the hash of a field."
+        DEFAULT_TEMPLATE,
+        _line,
+        "The format of an access log line, with fields in braces. A suffix as in {path.anonymized} logs the hash "
+        "of a field.",
     )
     log_anonymization_method: str = setting(
-        "md5", choice("md5", "sha1", "sha224", "sha256", "sha384", "sha512"), "Hash function of .anonymized fields."
+        "md5",
+        choice("md5", "sha1", "sha224", "sha256", "sha384", "sha512"),
+        "The hash function for .anonymized fields.",
     )
-    log_anonymization_salt: str = setting("", text, "Salt of those hashes.")
-    reveal_sensitive_prefix: int = setting("16", number(0), "Characters of a token or signature that may be logged.")
-    access_log_headers: bool = setting("false", boolean, "Log the headers of requests, too.")
-    access_log_headers_only: tuple[str, ...] = setting("", _names, "Log only these of them.")
+    log_anonymization_salt: str = setting("", text, "The salt for .anonymized fields.")
+    reveal_sensitive_prefix: int = setting(
+        "16", number(0), "Number of leading characters of a token or signature that are logged."
+    )
+    access_log_headers: bool = setting("false", boolean, "Also log the request headers.")
+    access_log_headers_only: tuple[str, ...] = setting("", _names, "If set, log only these request headers.")
     log_statsd_valid_http_methods: tuple[str, ...] = setting(
         "GET,HEAD,POST,PUT,DELETE,COPY,OPTIONS",
         _methods,
-        "Methods that StatsD is told by name; others are BAD_METHOD.",
+        "Methods that are reported to StatsD by name. Others are reported as BAD_METHOD.",
         advanced=True,
     )
-    access_log_statsd_host: str = setting("", text, "As log_statsd_host, for requests alone.", advanced=True)
-    access_log_statsd_port: int | None = setting("", _port, "As log_statsd_port, for requests.", advanced=True)
+    access_log_statsd_host: str = setting("", text, "Overrides log_statsd_host for request metrics.", advanced=True)
+    access_log_statsd_port: int | None = setting(
+        "", _port, "Overrides log_statsd_port for request metrics.", advanced=True
+    )
     access_log_statsd_default_sample_rate: float | None = setting(
-        "", _rate, "As log_statsd_default_sample_rate, for requests.", advanced=True
+        "", _rate, "Overrides log_statsd_default_sample_rate for request metrics.", advanced=True
     )
     access_log_statsd_sample_rate_factor: float | None = setting(
-        "", _rate, "As log_statsd_sample_rate_factor, for requests.", advanced=True
+        "", _rate, "Overrides log_statsd_sample_rate_factor for request metrics.", advanced=True
     )
     access_log_statsd_metric_prefix: str = setting(
-        "", metric_prefix, "As log_statsd_metric_prefix, for requests.", advanced=True
+        "", metric_prefix, "Overrides log_statsd_metric_prefix for request metrics.", advanced=True
     )
-    access_log_name: str = setting("objstore.access", text, "Name of the logger of access lines.", advanced=True)
+    access_log_name: str = setting("objstore.access", text, "The logger name of the access log.", advanced=True)
     access_log_level: str = setting(
-        "info", choice("debug", "info", "warning", "error", "critical"), "Level of access lines.", advanced=True
+        "info",
+        choice("debug", "info", "warning", "error", "critical"),
+        "The log level of access log lines.",
+        advanced=True,
     )
 
     @property

@@ -44,20 +44,22 @@ _CONTAINER, _LISTING = "container_ratelimit_", "container_listing_ratelimit_"
 class RatelimitSettings(Settings):
     WILDCARDS: ClassVar[tuple[str, ...]] = (_CONTAINER, _LISTING)
     account_ratelimit: float = setting(
-        "0", decimal(0), "Containers that an account may make or delete a second; 0: no limit."
+        "0", decimal(0), "Maximum container creations and deletions per second in an account. 0 means no limit."
     )
-    account_whitelist: tuple[str, ...] = setting("", names, "Accounts without limits.")
-    account_blacklist: tuple[str, ...] = setting("", names, "Accounts that are refused.")
+    account_whitelist: tuple[str, ...] = setting("", names, "Accounts that are exempt from the limits.")
+    account_blacklist: tuple[str, ...] = setting(
+        "", names, "Accounts whose writes are always refused, as are their listings if a listing limit is set."
+    )
     max_sleep_time_seconds: float = setting(
-        "60", decimal(0), "Seconds for which a request is held back at most; one that would wait longer is refused."
+        "60", decimal(0), "Maximum delay of a request in seconds. A request that would wait longer is refused."
     )
     rate_buffer_seconds: int = setting(
-        "5", number(0), "Burst that is allowed after a pause: as much as the rate gives in so many seconds."
+        "5", number(0), "The burst that is allowed after an idle period, in seconds of the rate."
     )
     clock_accuracy: int = setting(
         "1000",
         number(1000, 1000),
-        "Precision of the counters; other values of Swift's setting are not supported.",
+        "The precision of the counters. Swift's other values are not supported.",
         advanced=True,
     )
 
@@ -71,7 +73,7 @@ class RatelimitSettings(Settings):
                 try:
                     _size(key, prefix), _rate(value)
                 except ValueError:
-                    yield Problem(key, value, f"{prefix}<objects> = <requests a second>")
+                    yield Problem(key, value, f"{prefix}<objects> = <requests per second>")
 
     def _options(self, prefix: str) -> Iterator[tuple[str, str]]:
         return ((key, value) for key, value in self.extra.items() if key.startswith(prefix))

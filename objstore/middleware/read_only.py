@@ -27,7 +27,7 @@ _ALLOWED = "GET, HEAD, OPTIONS"
 
 @dataclass(frozen=True)
 class ReadOnlySettings(Settings):
-    read_only: bool = setting("no", boolean, "Refuse writes wherever an account or container does not say otherwise.")
+    read_only: bool = setting("no", boolean, "Refuse writes unless the account or the container specifies otherwise.")
     allow_deletes: bool = setting("no", boolean, "Allow DELETE even where writes are refused.")
 
 

@@ -38,9 +38,11 @@ Report = Callable[[], object]
 class ReconSettings(Settings):
     """Serves GET /recon/… on a storage server, for monitoring tools."""
 
-    recon_cache_path: str = setting("/var/cache/swift", text, "Where daemons leave what they have done.")
-    devices: str = setting("/srv/node", text, "Where the disks are mounted: one directory per device.")
-    mount_check: bool = setting("yes", boolean, "A device that is not a mount point is reported as unmounted.")
+    recon_cache_path: str = setting("/var/cache/swift", text, "The directory in which daemons record their results.")
+    devices: str = setting(
+        "/srv/node", text, "The directory under which the drives are mounted, one subdirectory each."
+    )
+    mount_check: bool = setting("yes", boolean, "Report a drive as unmounted if it is not a mount point.")
 
 
 class Reports:
@@ -129,7 +131,7 @@ class Recon:
         try:
             found = self._threads.run(report)
         except (OSError, ValueError) as error:
-            self._logger.error("path=%r reason=%r: recon cannot tell", path, str(error))
+            self._logger.error("path=%r reason=%r: cannot produce the recon report", path, str(error))
             return _text(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error.")
         return Response(HTTPStatus.OK, {"content-type": "application/json"}, json.dumps(found).encode())
 

@@ -32,10 +32,10 @@ class Scope:
         """
         path = client_path_of(request.environ)
         if path is None or (path.obj is None and request.environ.get(SOURCE) is None):
-            return unsigned("The signature is for objects.")
+            return unsigned("The signature is only valid for objects.")
         if path.account == self.account and self.container in (None, path.container):
             return None
-        return unsigned("The signature does not reach that far.")
+        return unsigned("The signature is not valid for this account or container.")
 
     def govern(self, environ: Environ, user: str) -> None:
         """Makes this scope authorize the request and its subrequests. `user` is shown in the access log."""

@@ -69,8 +69,8 @@ def _url_base(text: str) -> str:
 class StaticwebSettings(Settings):
     url_base: str = setting(
         "",
-        Kind(_url_base, "nothing, https: or https://host"),
-        "Where redirects lead when this proxy stands behind something that changes scheme or host.",
+        Kind(_url_base, "an empty value, https: or https://host"),
+        "The scheme, or scheme and host, of redirects. Set it if a gateway in front of the proxy changes either.",
     )
 
 
@@ -210,7 +210,7 @@ class Visit:
             # format= selects the format of a container listing, and has no meaning for a web page.
             query = "&".join(part for part in query.split("&") if not part.startswith("format="))
         location = self._base() + quote(f"{path}/" + (f"?{query}" if query else ""), safe=_TARGET, encoding="latin-1")
-        response = page(HTTPStatus.MOVED_PERMANENTLY, f"It stands at {location}", {"location": location})
+        response = page(HTTPStatus.MOVED_PERMANENTLY, f"The resource has moved to {location}", {"location": location})
         if self._environ["REQUEST_METHOD"] == "HEAD":
             response.body = b""
         return response

@@ -22,5 +22,5 @@ def sender_of(settings: StatsdSettings) -> Statsd | None:
     try:
         return Statsd(settings.log_statsd_host, settings.log_statsd_port, settings.log_statsd_metric_prefix, rate)
     except (CannotResolve, OSError) as error:
-        _log.warning("%s: no metrics are sent until the next start", error)
+        _log.warning("%s: no StatsD metrics are sent until the next restart", error)
         return None

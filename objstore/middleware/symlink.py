@@ -66,7 +66,7 @@ RowEtags = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True)
 class SymlinkSettings(Settings):
-    symloop_max: int = setting("2", number(1, 10), "Links that a request follows from one to the next.")
+    symloop_max: int = setting("2", number(1, 10), "Maximum number of chained symlinks that a request follows.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +179,7 @@ class Symlink:
                 link = Link.of(response.headers, path)
             except BadRequest:
                 response.discard()
-                raise _Refused(_text(HTTPStatus.CONFLICT, "The link leads to what is no name.")) from None
+                raise _Refused(_text(HTTPStatus.CONFLICT, "The target of the symlink is not a valid name.")) from None
             if link is None:
                 return response, [("Content-Location", location), *version_headers] if location else []
             response.discard()

@@ -141,8 +141,10 @@ class Tempauth:
         try:
             return self._call(environ, start_response)
         except UsersAway as error:
-            self._logger.error("users cannot be looked up: %s", error)
-            unavailable = answer(environ, HTTPStatus.SERVICE_UNAVAILABLE, "Who asks could not be found out; try again.")
+            self._logger.error("cannot look up users: %s", error)
+            unavailable = answer(
+                environ, HTTPStatus.SERVICE_UNAVAILABLE, "The user directory is unavailable. Try again later."
+            )
             unavailable.headers["retry-after"] = str(_RETRY_AFTER_S)
             return self._with_cors(environ, unavailable)(environ, start_response)
 
@@ -314,7 +316,7 @@ class Tempauth:
 
     def _issue_token(self, environ: Environ) -> Response:
         if environ["REQUEST_METHOD"] != "GET":
-            return answer(environ, HTTPStatus.METHOD_NOT_ALLOWED, "Tokens are asked for with GET.")
+            return answer(environ, HTTPStatus.METHOD_NOT_ALLOWED, "Use GET to request a token.")
         version, _, rest = environ["PATH_INFO"][len(self._auth_prefix) :].partition("/")
         if not version:
             return page(HTTPStatus.NOT_FOUND)

@@ -87,14 +87,14 @@ class KeyPair:
         """Parses a line of the ini file. Raises ValueError, whose message never includes the value."""
         key_id = option.removeprefix(KEY_LINE)
         if _ID.fullmatch(key_id) is None:
-            raise ValueError("an id has 3 to 128 letters and digits")
+            raise ValueError("the id must have 3 to 128 letters and digits")
         identity, secret, *rest = [*value.split(), "", ""]
         account, _, user = unquote(identity).partition(":")
         if not account or not user:
-            raise ValueError("the first word is account:user")
+            raise ValueError("the first word must be account:user")
         pair = cls(key_id, f"{account}:{user}", "" if secret == _REVOKED else secret)
         if not secret or (pair.secret and _SECRET.fullmatch(pair.secret) is None):
-            raise ValueError("the second word is the secret, 16 to 128 characters")
+            raise ValueError("the second word must be the secret, with 16 to 128 characters")
         for word in filter(None, rest):
             name, _, text = word.partition("=")
             if name == "until":
@@ -102,14 +102,14 @@ class KeyPair:
             elif name == "name":
                 pair = replace(pair, name=unquote(text))
             else:
-                raise ValueError("behind the secret only until= and name= may stand")
+                raise ValueError("only until= and name= may follow the secret")
         return pair
 
     @classmethod
     def make(cls, identity: str, until_s: int | None, name: str) -> KeyPair:
         """Creates a random pair. Raises ValueError if the name is too long or not printable."""
         if len(name) > _NAME_MAX or not (name.isprintable() or not name):
-            raise ValueError(f"a name has {_NAME_MAX} characters at most, all printable")
+            raise ValueError(f"the name must have at most {_NAME_MAX} characters, all printable")
         id_, secret = (secrets.token_bytes(size) for size in (_ID_BYTES, _SECRET_BYTES))
         return cls(_id_of(id_), identity, _secret_of(secret), until_s, name)
 
@@ -118,7 +118,7 @@ def _seconds(text: str) -> int:
     try:
         return int(datetime.strptime(text, _TIME_FORMAT).replace(tzinfo=UTC).timestamp())
     except ValueError:
-        raise ValueError("until= wants a moment such as 2027-01-31T00:00:00Z") from None
+        raise ValueError("until= must be a time such as 2027-01-31T00:00:00Z") from None
 
 
 def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Problem]]:

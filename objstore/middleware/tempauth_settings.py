@@ -44,33 +44,42 @@ class TempauthSettings(Settings):
     WILDCARDS: ClassVar[tuple[str, ...]] = (*PREFIXES, KEY_PREFIX, KEY_LINE)
 
     reseller_prefix: tuple[str, ...] = setting(
-        "AUTH", reseller_prefixes, "Storage accounts begin with one of these and an underscore; tokens with the first."
+        "AUTH",
+        reseller_prefixes,
+        "Account prefixes. An account name starts with one of these and an underscore. Tokens start with the first.",
     )
     require_group: str = setting(
-        "", text, "A group that X-Auth-Token or X-Service-Token must have, for prefixes without a rule of their own."
+        "",
+        text,
+        "A group that the user of X-Auth-Token or X-Service-Token must be in. It applies to prefixes without "
+        "their own <PREFIX>_require_group.",
     )
-    auth_prefix: str = setting("/auth/", text, "The path of token requests: <auth_prefix>v1.0.")
+    auth_prefix: str = setting("/auth/", text, "The path prefix of login requests, which go to <auth_prefix>v1.0.")
     token_life: int = setting("86400", number(60), "Seconds for which a token is valid.")
     fernet_keys: tuple[bytes, ...] = setting(
         "",
         _keys,
-        "The first makes tokens, all are accepted: to rotate, put a new one in front, later drop the last. "
-        "Empty: a key made from the hash secrets of swift.conf.",
+        "Token encryption keys. The first key encrypts new tokens, and all keys are accepted. To rotate, add a new "
+        "key at the front, and remove the last key later. If empty, a key is derived from the hash secrets in "
+        "swift.conf.",
     )
     active_fernet_key_id: str = setting(
-        "", text, "As in Swift: the id of the fernet_key_<id> line whose key makes tokens.", advanced=True
+        "", text, "As in Swift, the id of the fernet_key_<id> option that encrypts new tokens.", advanced=True
     )
     accept_unbound_tokens: bool = setting(
         "false",
         boolean,
-        "Accept Fernet tokens made by a Swift proxy with the same keys; these stay valid when a user's key is changed.",
+        "Accept Fernet tokens that a Swift proxy issued with the same keys. Such tokens stay valid when the user's "
+        "key changes.",
         advanced=True,
     )
     storage_url_scheme: str = setting(
-        "default", choice("default", "http", "https"), "Scheme of X-Storage-Url; default: that of the request."
+        "default",
+        choice("default", "http", "https"),
+        "The scheme of X-Storage-Url. With default, the scheme of the request is used.",
     )
     allow_overrides: bool = setting(
-        "true", boolean, "Let filters before this one authorize a request (temporary URLs).", advanced=True
+        "true", boolean, "Allow earlier filters, such as tempurl, to authorize a request.", advanced=True
     )
 
     @classmethod
@@ -125,7 +134,7 @@ def _key_problems(settings: TempauthSettings) -> list[Problem]:
 def _rule_problems(settings: TempauthSettings, rules: Mapping[str, str]) -> list[Problem]:
     known = {prefix.rstrip("_") + _REQUIRE_GROUP for prefix in settings.reseller_prefix}
     return [
-        Problem(option, value, "the rule of a prefix that stands in reseller_prefix")
+        Problem(option, value, "an option for a prefix that is listed in reseller_prefix")
         for option, value in rules.items()
         if option not in known
     ]

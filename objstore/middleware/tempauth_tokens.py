@@ -54,7 +54,7 @@ def fernet_key(text: str) -> bytes:
     except (binascii.Error, UnicodeError):
         raise ValueError("not base64url") from None
     if len(key) != 32:
-        raise ValueError(f"{len(key)} bytes, a Fernet key has 32")
+        raise ValueError(f"the key has {len(key)} bytes instead of 32")
     return key
 
 

@@ -116,7 +116,10 @@ def _names(option: str) -> tuple[str, str]:
     if not account or not name:
         raise ValueError("the option must name an account and a user: user_<account>_<user>")
     if any(character in account + name for character in ",\n\r\0") or ":" in account:
-        raise ValueError("names of accounts and users may not hold commas or control characters, accounts no colon")
+        raise ValueError(
+            "account and user names must not contain commas or control characters, and account names must not contain "
+            "colons"
+        )
     return account, name
 
 
@@ -125,7 +128,7 @@ def _unbase64(text: str) -> str:
         padded = text.replace("-", "+") + "=" * (-len(text) % 4)
         return base64.b64decode(padded, validate=True).decode("utf-8")
     except (binascii.Error, UnicodeError):
-        raise ValueError("user64_ wants both names in base64 of UTF-8") from None
+        raise ValueError("user64_ requires both names as base64-encoded UTF-8") from None
 
 
 def option_for(account: str, name: str) -> str:
@@ -225,13 +228,13 @@ class LiveSection:
             self._apply(self._source.pairs())
         except (ConfigError, LookupError, OSError) as error:
             self._logger.error(
-                "file=%s section=%s: changed but not usable, the users it had stay: %s",
+                "file=%s section=%s: the changed file is invalid, keeping the previous users: %s",
                 self._source.path,
                 self._source.section,
                 error,
             )
         else:
-            self._logger.info("file=%s section=%s: users read again", self._source.path, self._source.section)
+            self._logger.info("file=%s section=%s: users reloaded", self._source.path, self._source.section)
 
     def _signature(self) -> Signature | None:
         if self._source is None:

@@ -64,10 +64,10 @@ def words(known: Iterable[str]) -> Kind:
     def parse(text: str) -> tuple[str, ...]:
         wrong = [word for word in text.split() if word.lower() not in by_lower]
         if wrong or not text.split():
-            raise ValueError(f"not {' '.join(wrong)}" if wrong else "none is given")
+            raise ValueError(f"not {' '.join(wrong)}" if wrong else "the list is empty")
         return tuple(dict.fromkeys(by_lower[word.lower()] for word in text.split()))
 
-    return Kind(parse, f"some of {' '.join(order)}, separated by spaces")
+    return Kind(parse, f"one or more of {' '.join(order)}, separated by spaces")
 
 
 _PATTERN = re.compile(r"[a-z0-9!#$%&'+.^_`|~-]+\*?")
@@ -77,27 +77,34 @@ def _header_patterns(text: str) -> tuple[str, ...]:
     patterns = tuple(text.lower().split())
     for pattern in patterns:
         if not _PATTERN.fullmatch(pattern):
-            raise ValueError(f"{pattern!r} is not a name of a header")
+            raise ValueError(f"{pattern!r} is not a header name")
     return patterns
 
 
-_patterns = Kind(_header_patterns, "names of headers separated by spaces; a * at the end stands for any rest")
+_patterns = Kind(_header_patterns, "header names separated by spaces, where a trailing * matches any suffix")
 
 
 @dataclass(frozen=True)
 class TempurlSettings(Settings):
-    methods: tuple[str, ...] = setting("GET HEAD PUT POST DELETE", words(sorted(_METHODS)), "What links may do.")
+    methods: tuple[str, ...] = setting(
+        "GET HEAD PUT POST DELETE", words(sorted(_METHODS)), "The methods that temporary URLs may use."
+    )
     allowed_digests: tuple[str, ...] = setting(
-        "sha1 sha256 sha512", words(DIGEST_BYTES), "Hashes that a signature may use; sha1 is for old clients."
+        "sha1 sha256 sha512",
+        words(DIGEST_BYTES),
+        "Hash algorithms that a signature may use. sha1 is only needed for old clients.",
     )
     incoming_remove_headers: tuple[str, ...] = setting(
-        "x-timestamp x-open-expired", _patterns, "Headers of a request by link that are taken away.", advanced=True
+        "x-timestamp x-open-expired",
+        _patterns,
+        "Headers to remove from requests that use a temporary URL.",
+        advanced=True,
     )
     incoming_allow_headers: tuple[str, ...] = setting(
         "", _patterns, "Exceptions to incoming_remove_headers.", advanced=True
     )
     outgoing_remove_headers: tuple[str, ...] = setting(
-        "x-object-meta-*", _patterns, "Headers that an answer to a link does not show.", advanced=True
+        "x-object-meta-*", _patterns, "Headers to remove from responses to temporary URLs.", advanced=True
     )
     outgoing_allow_headers: tuple[str, ...] = setting(
         "x-object-meta-public-*", _patterns, "Exceptions to outgoing_remove_headers.", advanced=True
@@ -140,7 +147,7 @@ class Tempurl:
             return _invalid(environ, start_response)
         refused = _forbidden(request)
         if refused:
-            why = f"{refused!r} is not allowed in a request by temporary URL"
+            why = f"{refused!r} is not allowed with a temporary URL"
             return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
         assert path is not None
         self._admit(environ, scope, path)

@@ -40,11 +40,9 @@ _LIMIT_MAX = 10_000
 class XprofileSettings(Settings):
     """Profiles a running worker. Only local clients and reseller administrators are served."""
 
-    path: str = setting("/__profile__", text, "The path at which it answers.")
-    seconds_max: float = setting("60", decimal(0.1, 3600), "The longest measurement that may be asked for.")
-    sampling_interval: float = setting(
-        "0.005", decimal(0.001, 1), "Seconds of processor time between two looks at what runs."
-    )
+    path: str = setting("/__profile__", text, "The URL path of the profiler.")
+    seconds_max: float = setting("60", decimal(0.1, 3600), "Maximum duration of a measurement, in seconds.")
+    sampling_interval: float = setting("0.005", decimal(0.001, 1), "Seconds of CPU time between samples.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +69,7 @@ class Xprofile:
 
     def _respond(self, request: Request) -> Response:
         if request.method != "GET":
-            return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is answered here.", {"allow": "GET"})
+            return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is allowed.", {"allow": "GET"})
         if "seconds" not in request.query:
             return _html("")
         try:
@@ -82,7 +80,7 @@ class Xprofile:
             with Sampling(self._interval_s) as sampling:
                 self._wait(options.seconds)
         except AlreadySampling:
-            return page(HTTPStatus.CONFLICT, "This worker is being measured already; ask again in a moment.")
+            return page(HTTPStatus.CONFLICT, "This worker is already being profiled. Try again later.")
         return _render(sampling, options)
 
     def _parse_options(self, request: Request) -> _Options:

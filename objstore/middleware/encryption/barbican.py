@@ -44,7 +44,7 @@ class Barbican:
     def key(self, key_id: str) -> bytes:
         """Returns the payload of a secret. Raises KeyUnavailable."""
         if _ID.match(key_id) is None:
-            raise NoKey(f"{key_id[:100]!r} is not an id of a secret: expected the UUID at the end of its reference")
+            raise NoKey(f"{key_id[:100]!r} is not a secret id; use the UUID at the end of the secret's reference")
         token, endpoint = self._session
         url = f"{endpoint}/secrets/{key_id}/payload"
         headers = [("X-Auth-Token", token), ("Accept", "application/octet-stream")]
@@ -53,7 +53,7 @@ class Barbican:
         except ServiceError as error:
             raise NoKey(str(error)) from None
         if response.status != HTTPStatus.OK:
-            raise NoKey(f"{url}: {response.status} {_MEANINGS.get(response.status, 'is not what was asked for')}")
+            raise NoKey(f"{url}: {response.status} {_MEANINGS.get(response.status, '(unexpected status)')}")
         return response.body
 
     @cached_property
@@ -69,7 +69,7 @@ class Barbican:
             raise NoKey(str(error)) from None
         token = response.headers.get("x-subject-token", "")
         if response.status != HTTPStatus.CREATED or not token:
-            raise NoKey(f"{url}: {response.status} {_TOKEN_MEANINGS.get(response.status, 'is not a token')}")
+            raise NoKey(f"{url}: {response.status} {_TOKEN_MEANINGS.get(response.status, '(no token returned)')}")
         endpoint = (self.endpoint or self._endpoint_from_catalog(response.body)).rstrip("/")
         return token, endpoint if endpoint.endswith("/v1") else f"{endpoint}/v1"
 
@@ -84,7 +84,7 @@ class Barbican:
                 if endpoint["interface"] == self.interface and self._is_in_region(endpoint)
             ]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-            raise NoKey(f"{self.auth_url}: the catalog of services is none") from None
+            raise NoKey(f"{self.auth_url}: the service catalog is invalid") from None
         if not found or not isinstance(found[0], str):
             region = f" of the region {self.region!r}" if self.region else ""
             raise NoKey(
@@ -98,12 +98,12 @@ class Barbican:
 
 
 _MEANINGS = {
-    HTTPStatus.UNAUTHORIZED: "says that our token is none",
-    HTTPStatus.FORBIDDEN: "says that our user may not read it; it needs the role creator, or to be on its ACL",
-    HTTPStatus.NOT_FOUND: "says that there is no such secret",
-    HTTPStatus.NOT_ACCEPTABLE: "says that it is no secret of bytes; store it as application/octet-stream",
+    HTTPStatus.UNAUTHORIZED: "(the token was rejected)",
+    HTTPStatus.FORBIDDEN: "(the user may not read the secret; give it the role creator or add it to the secret's ACL)",
+    HTTPStatus.NOT_FOUND: "(no such secret)",
+    HTTPStatus.NOT_ACCEPTABLE: "(the secret is not binary; store it as application/octet-stream)",
 }
 _TOKEN_MEANINGS = {
-    HTTPStatus.UNAUTHORIZED: "says that our user or password is wrong",
-    HTTPStatus.NOT_FOUND: "says that there is no Keystone; check auth_endpoint",
+    HTTPStatus.UNAUTHORIZED: "(the user or password is wrong)",
+    HTTPStatus.NOT_FOUND: "(this is not a Keystone endpoint; check auth_endpoint)",
 }

@@ -52,7 +52,7 @@ def with_macs(environ: Environ, object_keys: Sequence[bytes]) -> Environ:
             listed += (f'"{name}"' for name in (tag, *(etag_mac(object_key, tag) for object_key in object_keys)))
         found[key] = ", ".join(listed)
         if len(found[key]) > HEADER_BYTES_MAX:
-            raise BadRequest(f"{len(tags)} entity tags in a condition are more than can be compared; name fewer")
+            raise BadRequest(f"The condition has too many entity tags ({len(tags)}). Send fewer.")
     if is_about_etag:
         at = environ.get(_ETAG_IS_AT)
         found[_ETAG_IS_AT] = f"{at},{ETAG_MAC}" if at else ETAG_MAC

@@ -28,7 +28,7 @@ class KeyStream:
     def __init__(self, key: bytes, iv: bytes, offset: int = 0) -> None:
         """offset: The position, in the whole text, of the first byte that will be processed."""
         if len(key) != KEY_BYTES or len(iv) != IV_BYTES:
-            raise ValueError(f"a key of {len(key)} and a vector of {len(iv)} bytes, where 32 and 16 are needed")
+            raise ValueError(f"expected a 32-byte key and a 16-byte IV, got {len(key)} and {len(iv)} bytes")
         blocks, rest = divmod(offset, _BLOCK_BYTES)
         if blocks:
             iv = ((int.from_bytes(iv, "big") + blocks) % _COUNTERS).to_bytes(IV_BYTES, "big")

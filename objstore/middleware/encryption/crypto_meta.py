@@ -107,7 +107,7 @@ class Sealed:
     def opened(self, key: bytes) -> bytes:
         """Returns the plaintext. Raises DecryptionError if there is no IV. A wrong key is not detected here."""
         if self.meta.iv is None:
-            raise Undecipherable("the crypto metadata beside a value has no iv")
+            raise Undecipherable("the crypto metadata of a value has no iv")
         return crypt(key, self.meta.iv, self.data)
 
     def dump(self) -> str:
@@ -118,7 +118,7 @@ class Sealed:
         """Parses a value with attached crypto metadata. Raises DecryptionError."""
         found = split(text)
         if found is None or found[1]:
-            raise Undecipherable("a value has no crypto metadata beside it")
+            raise Undecipherable("a value has no crypto metadata")
         return found[0]
 
 
@@ -132,7 +132,7 @@ def split(text: str) -> tuple[Sealed, str] | None:
     first, *rest = text.split(";")
     marked = [item.strip() for item in rest if item.strip().startswith(_MARK)]
     if len(marked) != 1:
-        raise Undecipherable("a value has crypto metadata in another place than beside it")
+        raise Undecipherable("the crypto metadata of a value is misplaced or repeated")
     others = "".join(f";{item}" for item in rest if item.strip() != marked[0])
     return Sealed(_bytes(first.strip()), CryptoMeta.load(marked[0].removeprefix(_MARK))), others
 
@@ -176,7 +176,7 @@ def _bytes(text: Any, size: int | None = None) -> bytes:
     try:
         data = b64decode(text, validate=True)
     except (ValueError, TypeError):
-        raise Undecipherable("something encrypted is not base64") from None
+        raise Undecipherable("an encrypted value is not base64") from None
     if size is not None and len(data) != size:
-        raise Undecipherable(f"a key or vector has {len(data)} bytes, expected {size}")
+        raise Undecipherable(f"a key or IV has {len(data)} bytes, expected {size}")
     return data

@@ -113,7 +113,7 @@ class Opened:
             return MultipartStream(boundary, self._stream_at)
         found = _RANGE.match(self._headers.get("content-range", ""))
         if found is None:
-            raise Undecipherable("the answer is a part of the body and does not say which")
+            raise Undecipherable("the partial response has no valid Content-Range")
         return self._stream_at(int(found[1]))
 
     def _user_metadata(self) -> list[tuple[str, str]]:
@@ -128,7 +128,7 @@ class Opened:
         text = self._headers.get(TRANSIENT_PREFIX)
         key_id = CryptoMeta.load(text).key_id if text is not None else None
         if key_id is None:
-            raise Undecipherable("encrypted user metadata does not say under which key")
+            raise Undecipherable("the encrypted user metadata has no key id")
         key = self._keyring.object_key(key_id)
         return [(name, _decrypt_value(key, value)) for name, value in encrypted]
 
@@ -160,7 +160,7 @@ def open_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
         return text
     encrypted, others = found
     if encrypted.meta.key_id is None:
-        raise Undecipherable("an ETag of a listing does not say under which key it is")
+        raise Undecipherable("the encrypted listing ETag has no key id")
     assert path.account is not None and path.container is not None
     key = keyring.container_key(encrypted.meta.key_id, path.account, path.container)
     plain = encrypted.opened(key)
@@ -170,7 +170,7 @@ def open_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
         or plain[32:33] not in (b"", b";")
         or _has_control_characters(plain)
     ):
-        raise Undecipherable("an ETag of a listing is none after decryption: its root secret is not what it was")
+        raise Undecipherable("the decrypted listing ETag is invalid; the root secret has changed")
     return plain.decode("latin-1") + others
 
 
@@ -181,16 +181,14 @@ def _decrypt_etag(object_key: bytes, text: str, mac: str | None) -> str:
     else:
         is_valid = _MD5.match(etag) is not None
     if not is_valid:
-        raise Undecipherable("the ETag is another after decryption: its root secret is not what it was")
+        raise Undecipherable("the decrypted ETag fails verification; the root secret has changed")
     return etag
 
 
 def _decrypt_value(key: bytes, text: str) -> str:
     plain = Sealed.load(text).opened(key)
     if _has_control_characters(plain):
-        raise Undecipherable(
-            "user metadata holds control characters after decryption: its root secret is not what it was"
-        )
+        raise Undecipherable("the decrypted user metadata contains control characters; the root secret has changed")
     return plain.decode("latin-1")
 
 

@@ -32,7 +32,8 @@ class ExternalSecretSettings(RootSecretSettings):
     key_id: str = setting(
         "",
         text,
-        "What the key manager calls the root secret without an id (Barbican: its UUID; KMIP: an AES key of 256 bits).",
+        "The key manager's id for the root secret that has no id here: a secret's UUID in Barbican, or the id of a "
+        "256-bit AES key in KMIP.",
     )
 
 
@@ -55,7 +56,7 @@ def fetched_keyring(
         try:
             secret = fetch(key_id)
         except NoKey as error:
-            raise ConfigError([ConfigProblem(file, section, name, "", f"a key that can be had: {error}")]) from None
+            raise ConfigError([ConfigProblem(file, section, name, "", f"a key that can be fetched: {error}")]) from None
         if len(secret) < SECRET_BYTES_MIN:
             expected = f"a key of {SECRET_BYTES_MIN} bytes or more; {key_id[:100]!r} has {len(secret)}"
             raise ConfigError([ConfigProblem(file, section, name, "", expected)])

@@ -34,14 +34,14 @@ from objstore.middleware.encryption.listing import MARK, RowOpener
 from objstore.middleware.listing_rows import rewritten
 
 _log = logging.getLogger("objstore.encryption")
-_WHY = "This object is encrypted and cannot be read at the moment; the server's log says why."
+_WHY = "This object is encrypted and cannot be decrypted at the moment. See the server log for the reason."
 _IN_PART = (HTTPStatus.PARTIAL_CONTENT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
 
 
 @dataclass(frozen=True)
 class EncryptionSettings(Settings):
     disable_encryption: bool = setting(
-        "no", boolean, "Store new objects unencrypted. Those that are encrypted already can still be read."
+        "no", boolean, "Store new objects unencrypted. Existing encrypted objects remain readable."
     )
 
 
@@ -57,7 +57,7 @@ class Encryption:
         if path is not None and path.container is not None:
             keyring = environ.get(KEYRING)
             if keyring is None:
-                _log.error("path=%r: no keymaster stands before encryption in the pipeline", environ["PATH_INFO"])
+                _log.error("path=%r: no keymaster precedes encryption in the pipeline", environ["PATH_INFO"])
                 return page(HTTPStatus.INTERNAL_SERVER_ERROR, _WHY)(environ, start_response)
             if path.obj is None:
                 if method == "GET":
@@ -115,7 +115,7 @@ class Encryption:
                 headers, body = self._decrypt(response, keyring, path)
         except Undecipherable as error:
             response.close()
-            _log.error("path=%r: encrypted, and cannot be read: %s", environ["PATH_INFO"], error)
+            _log.error("path=%r: cannot decrypt the object: %s", environ["PATH_INFO"], error)
             return page(HTTPStatus.INTERNAL_SERVER_ERROR, _WHY)(environ, start_response)
         except BaseException:
             response.close()

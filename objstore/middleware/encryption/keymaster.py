@@ -32,7 +32,9 @@ class KeymasterSettings(RootSecretSettings):
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (f"{SECRET}_",)
 
-    encryption_root_secret: str = setting("", text, "The root secret without an id: base64 of 32 bytes or more.")
+    encryption_root_secret: str = setting(
+        "", text, "The root secret that has no id, as the base64 encoding of at least 32 bytes."
+    )
 
 
 class Keymaster:

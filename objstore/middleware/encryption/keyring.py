@@ -43,7 +43,7 @@ class Keyring:
     ) -> None:
         """active_id: The id of the secret that encrypts new objects. Raises KeyError if there is no such secret."""
         if version not in VERSIONS:
-            raise ValueError(f"no version {version!r} of key ids")
+            raise ValueError(f"unknown key id version {version!r}")
         if active_id not in secrets:
             raise KeyError(active_id)  # Fail now instead of at the first PUT.
         self._secrets = dict(secrets)
@@ -85,7 +85,7 @@ class Keyring:
         secret = self._secrets.get(key_id.secret_id)
         if secret is None:
             name = "without an id" if key_id.secret_id is None else f"{key_id.secret_id[:64]!r}"
-            raise Undecipherable(f"the root secret {name} is not configured; put it back into the keymaster's settings")
+            raise Undecipherable(f"the root secret {name} is not configured; restore it in the keymaster's settings")
         return secret
 
 

@@ -68,7 +68,7 @@ class KmipServer:
             with green.deadline(self.timeout_s):
                 return _key_of(self._request(self._get(key_id)))
         except TimedOut:
-            raise NoKey(f"{where}: no answer within {self.timeout_s:g} s") from None
+            raise NoKey(f"{where}: no response within {self.timeout_s:g} s") from None
         except (PeerError, NotTtlv, OSError, ValueError) as error:
             raise NoKey(f"{where}: {error}") from None
 
@@ -94,7 +94,7 @@ class KmipServer:
             head = _receive(stream, HEAD_BYTES, self.timeout_s)
             size = whole_size(head)
             if size > MESSAGE_BYTES_MAX:
-                raise NotTtlv(f"an answer of {size} bytes, where no key needs more than {MESSAGE_BYTES_MAX}")
+                raise NotTtlv(f"the response has {size} bytes; the limit is {MESSAGE_BYTES_MAX}")
             return parse(head + _receive(stream, size - HEAD_BYTES, self.timeout_s))
         finally:
             stream.close()
@@ -105,7 +105,7 @@ def _receive(stream: PeerStream, size: int, timeout_s: float) -> bytes:
     while len(data) < size:
         piece = stream.recv(size - len(data), timeout_s)
         if not piece:
-            raise NotTtlv(f"the answer ends {size - len(data)} bytes early")
+            raise NotTtlv(f"the response ends {size - len(data)} bytes early")
         data += piece
     return data
 
@@ -115,13 +115,13 @@ def _key_of(response: Item) -> bytes:
     item = response.find(_BATCH_ITEM) if response.tag == _RESPONSE else None
     status = item.find(_RESULT_STATUS) if item is not None else None
     if item is None or status is None:
-        raise NotTtlv("the answer is not a response message of one item")
+        raise NotTtlv("the message is not a response with one batch item")
     if status.number() != _SUCCESS:
         message = item.find(_RESULT_MESSAGE)
         raise NotTtlv(f"refused: {message.text()[:200] if message is not None else 'without a reason'!r}")
     block = item.find(_RESPONSE_PAYLOAD, _SYMMETRIC_KEY, _KEY_BLOCK)
     if block is None:
-        raise NotTtlv("what has that id is not a symmetric key")
+        raise NotTtlv("the object with this id is not a symmetric key")
     kind, material = block.find(_KEY_FORMAT), block.find(_KEY_VALUE, _KEY_MATERIAL)
     if kind is None or kind.number() != _RAW or material is None or block.find(_WRAPPING) is not None:
         raise NotTtlv("the key is wrapped, or not in the raw format")

@@ -20,16 +20,18 @@ SECTION = "kmip_keymaster"
 class KmipSettings(ExternalSecretSettings):
     """Additional keys are set as key_id_<id>. All keys are fetched when a worker starts."""
 
-    host: str = setting("", text, "The key manager: a name that its certificate has, or an address.")
-    port: int = setting("5696", number(1, 65535), "The key manager's port.")
-    certfile: str = setting("", text, "Our certificate, by which it knows us, in PEM.")
-    keyfile: str = setting("", text, "The private key of certfile; empty: certfile has it too.")
-    ca_certs: str = setting(
-        "", text, "Authorities that sign the key manager's certificate, in PEM; empty: the system's."
+    host: str = setting(
+        "", text, "The host name or address of the key manager. It must match the server's certificate."
     )
-    username: str = setting("", text, "For a key manager that asks for it beside the certificate.")
+    port: int = setting("5696", number(1, 65535), "The key manager's port.")
+    certfile: str = setting("", text, "The client certificate, in PEM format.")
+    keyfile: str = setting("", text, "The private key of certfile. If empty, the key is read from certfile.")
+    ca_certs: str = setting(
+        "", text, "PEM file of the CAs that sign the key manager's certificate. If empty, the system's CAs are used."
+    )
+    username: str = setting("", text, "The user name, if the key manager requires one in addition to the certificate.")
     password: str = setting("", text, "The password of username.")
-    timeout: float = setting("30", decimal(0.01), "Seconds to fetch each key.", advanced=True)
+    timeout: float = setting("30", decimal(0.01), "Timeout in seconds for fetching each key.", advanced=True)
 
 
 @reads(KmipSettings)

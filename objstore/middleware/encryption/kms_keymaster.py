@@ -22,20 +22,26 @@ SECTION = "kms_keymaster"
 class KmsSettings(KeystoneUserSettings, ExternalSecretSettings):
     """Additional secrets are set as key_id_<id>. All secrets are fetched when a worker starts."""
 
-    auth_endpoint: str = setting("", text, "Keystone's address, such as https://keystone.example:5000/v3.")
-    barbican_endpoint: str = setting("", text, "Barbican's address; empty: what Keystone's catalog says.")
-    barbican_region_name: str = setting("", text, "Of several regions in the catalog, the one to ask; empty: any.")
+    auth_endpoint: str = setting("", text, "Keystone's URL, such as https://keystone.example:5000/v3.")
+    barbican_endpoint: str = setting("", text, "Barbican's URL. If empty, it is looked up in Keystone's catalog.")
+    barbican_region_name: str = setting(
+        "", text, "The region to select in the catalog. If empty, any region is accepted."
+    )
     barbican_endpoint_type: str = setting(
         "public",
         choice("public", "internal", "admin"),
-        "Which of Barbican's addresses in the catalog is used.",
+        "The interface of the Barbican endpoint to select in the catalog.",
         advanced=True,
     )
-    cafile: str = setting("", text, "Authorities that sign their certificates, in PEM; empty: the system's.")
-    timeout: float = setting(
-        "10", decimal(0.01), "Seconds that any one wait for Keystone or Barbican may take.", advanced=True
+    cafile: str = setting(
+        "",
+        text,
+        "PEM file of the CAs that sign the certificates of Keystone and Barbican. If empty, the system's CAs are used.",
     )
-    api_class: str = unused("Barbican's own API is spoken")
+    timeout: float = setting(
+        "10", decimal(0.01), "Timeout in seconds for each wait for Keystone or Barbican.", advanced=True
+    )
+    api_class: str = unused("Barbican's API is always used")
 
 
 @reads(KmsSettings)

@@ -45,5 +45,5 @@ class RowOpener:
                 self._has_failed = True
                 container = f"/{self._path.account}/{self._path.container}"
                 _log.error(
-                    "container=%r name=%r: its listed ETag cannot be read: %s", container, row.get("name"), error
+                    "container=%r name=%r: cannot decrypt the listing ETag: %s", container, row.get("name"), error
                 )

@@ -66,7 +66,7 @@ class MultipartStream:
         end = self._head.find(_END_OF_HEAD, max(0, known - len(_END_OF_HEAD) + 1))
         if end < 0:
             if len(self._head) >= HEAD_BYTES_MAX:
-                raise Undecipherable("a part of a multipart answer has no head")
+                raise Undecipherable("the headers of a part of a multipart response are missing or too long")
             return view[len(view) :]
         head = bytes(self._head[: end + len(_END_OF_HEAD)])
         self._head.clear()
@@ -76,9 +76,9 @@ class MultipartStream:
     def _begin_part(self, head: bytes) -> None:
         found = _RANGE.search(head)
         if not head.lstrip(b"\r\n").startswith(self._delimiter + b"\r\n") or found is None:
-            raise Undecipherable("a part of a multipart answer is not framed as one")
+            raise Undecipherable("a part of a multipart response has invalid framing")
         first, last = int(found[1]), int(found[2])
         if last < first:
-            raise Undecipherable("a part of a multipart answer has no bytes")
+            raise Undecipherable("a part of a multipart response has an empty range")
         self._stream = self._stream_at(first)
         self._left = last - first + 1

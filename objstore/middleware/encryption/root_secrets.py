@@ -34,17 +34,18 @@ class RootSecretSettings(Settings):
     """The settings that all keymasters share."""
 
     active_root_secret_id: str = setting(
-        "", text, "The id of the secret that new objects are encrypted under; empty: the one without an id."
+        "", text, "The id of the root secret that encrypts new objects. If empty, the secret without an id is used."
     )
     keymaster_config_path: str = setting(
         "",
         text,
-        "A file that has this filter's settings, in a section of the filter's name, so that this file holds no secret.",
+        "A separate file with this filter's settings, in a section named after the filter. Use it to keep secrets out "
+        "of this file.",
     )
     meta_version_to_write: str = setting(
         WRITTEN_VERSION,
         choice(*VERSIONS),
-        "Version of the key ids in objects; only newer versions of Swift read 3.",
+        "The key id version to store in objects. Only newer Swift releases can read version 3.",
         advanced=True,
     )
 
@@ -67,7 +68,8 @@ def keymaster_settings(
     others = sorted(set(local_conf) - PASTE_KEYS - {_PATH_KEY})
     if others:
         raise ConfigError(
-            ConfigProblem(file, "", key, local_conf[key], f"it in {path}, because {_PATH_KEY} is set") for key in others
+            ConfigProblem(file, "", key, local_conf[key], f"this option in {path}, because {_PATH_KEY} is set")
+            for key in others
         )
     _check_mode(Path(path))
     ini = read_ini(Path(path))
@@ -84,9 +86,7 @@ def _check_mode(path: Path) -> None:
     try:
         mode = path.stat().st_mode
     except OSError as error:
-        raise ConfigError(
-            [ConfigProblem(str(path), "", "", "", f"a file that can be read: {error.strerror}")]
-        ) from None
+        raise ConfigError([ConfigProblem(str(path), "", "", "", f"a readable file: {error.strerror}")]) from None
     if mode & _GROUP_WRITES_OR_OTHERS:
         shown = oct(stat.S_IMODE(mode))[2:]
         hint = f"chmod 640 {path}"
@@ -112,7 +112,7 @@ def decoded(file: str, section: str, key: str, text: str) -> bytes:
     except ValueError:
         secret = b""
     if len(secret) < SECRET_BYTES_MIN:
-        hint = "make one with: openssl rand -base64 32"
+        hint = "generate one with: openssl rand -base64 32"
         expected = f"base64 of {SECRET_BYTES_MIN} bytes or more"
         raise ConfigError([ConfigProblem(file, section, key, "***", expected, hint)])
     return secret
@@ -123,5 +123,9 @@ def check_active(file: str, section: str, key: str, known: Mapping[str | None, o
     if active_id in known:
         return
     ids = ", ".join(sorted(repr(item) for item in known if item is not None)) or "none"
-    expected = f"one of the ids that {key}_<id> has: {ids}" if active_id else f"{key}, or an active_root_secret_id"
+    expected = (
+        f"the id of one of the {key}_<id> options (configured: {ids})"
+        if active_id
+        else f"{key}, or an active_root_secret_id"
+    )
     raise ConfigError([ConfigProblem(file, section, "active_root_secret_id", active_id or "", expected)])

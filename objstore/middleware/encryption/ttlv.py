@@ -91,7 +91,7 @@ class Item:
 
     def _require_kind(self, kind: int) -> None:
         if self.kind != kind:
-            raise NotTtlv(f"{self!r} is of another kind than {kind}")
+            raise NotTtlv(f"{self!r} does not have the expected type {kind}")
 
 
 def parse(message: bytes) -> Item:
@@ -107,11 +107,11 @@ def _items(data: bytes) -> Iterator[Item]:
     while position < len(data):
         head = data[position : position + HEAD_BYTES]
         if len(head) < HEAD_BYTES:
-            raise NotTtlv("an item ends within its head")
+            raise NotTtlv("the header of an item is truncated")
         size = whole_size(head)
         length = int.from_bytes(head[4:8], "big")
         if position + size > len(data):
-            raise NotTtlv("an item is longer than what it stands in")
+            raise NotTtlv("an item is longer than its enclosing structure or message")
         start = position + HEAD_BYTES
         yield Item(int.from_bytes(head[:3], "big"), head[3], data[start : start + length])
         position += size

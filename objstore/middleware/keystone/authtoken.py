@@ -61,7 +61,7 @@ class Authtoken:
         except (KeystoneAway, GivenUp):
             refusal = page(
                 HTTPStatus.SERVICE_UNAVAILABLE,
-                "The identity service does not answer; the token could not be checked.",
+                "The token could not be validated because the identity service is unavailable. Try again later.",
                 {"retry-after": str(_RETRY_AFTER_S)},
             )
         if refusal is not None:
@@ -83,7 +83,7 @@ class Authtoken:
         if not self._delays and (user is None or (service_token and service is None)):
             return page(
                 HTTPStatus.UNAUTHORIZED,
-                "A token is needed, and this is none or is over.",
+                "The token is missing, invalid or expired.",
                 {"www-authenticate": self._challenge},
             )
         tell(environ, user)

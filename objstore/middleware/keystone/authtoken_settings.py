@@ -33,54 +33,68 @@ _service_url = Kind(_url, "http://host:port or https://host:port")
 
 @dataclass(frozen=True)
 class AuthtokenSettings(UnusedAuthtokenSettings):
-    auth_url: str = setting("", _service_url, "Keystone's address, such as http://keystone.example:5000.")
+    auth_url: str = setting("", _service_url, "Keystone's URL, such as http://keystone.example:5000.")
     www_authenticate_uri: str = setting(
-        "", _service_url, "Where clients get tokens, for Www-Authenticate; empty: auth_url."
+        "",
+        _service_url,
+        "The URL at which clients obtain tokens, sent in Www-Authenticate. If empty, auth_url is used.",
     )
     auth_uri: str = setting("", _service_url, "The former name of www_authenticate_uri.", advanced=True)
-    auth_type: str = setting("password", choice("password", "v3password"), "How we get our own token.", advanced=True)
+    auth_type: str = setting(
+        "password", choice("password", "v3password"), "The authentication method of the service user.", advanced=True
+    )
     auth_plugin: str = setting(
         "password", choice("password", "v3password"), "The former name of auth_type.", advanced=True
     )
     delay_auth_decision: bool = setting(
         "false",
         boolean,
-        "Let requests without a good token go on, for keystoneauth to judge: public containers, temporary URLs, "
-        "forms and static web need yes.",
+        "Pass requests without a valid token on to keystoneauth instead of rejecting them. Public containers, "
+        "temporary URLs, forms and static websites require this.",
     )
     token_cache_time: float = setting(
         "300",
         _cache_time,
-        "Seconds until Keystone is asked again about a token; a revoked one is accepted for as long.",
+        "Seconds for which a validation result is cached. A revoked token is accepted for up to this long.",
     )
     service_token_roles: tuple[str, ...] = setting(
         "service",
         names,
-        "Roles of an X-Service-Token that lets an expired X-Auth-Token pass, where Keystone allows it.",
+        "Roles with which an X-Service-Token allows an expired X-Auth-Token, if Keystone permits that.",
     )
     service_token_roles_required: bool = setting(
-        "false", boolean, "An X-Service-Token without one of these roles is invalid."
+        "false", boolean, "Treat an X-Service-Token without one of the service_token_roles as invalid."
     )
-    cafile: str = setting("", text, "Authorities that sign Keystone's certificate, in PEM; empty: the system's.")
-    certfile: str = setting("", text, "Our certificate, where Keystone asks for one.", advanced=True)
-    keyfile: str = setting("", text, "The private key of certfile; empty: certfile has it too.", advanced=True)
+    cafile: str = setting(
+        "", text, "PEM file of the CAs that sign Keystone's certificate. If empty, the system's CAs are used."
+    )
+    certfile: str = setting("", text, "The client certificate, if Keystone requires one.", advanced=True)
+    keyfile: str = setting(
+        "", text, "The private key of certfile. If empty, the key is read from certfile.", advanced=True
+    )
     insecure: bool = setting(
-        "false", boolean, "Accept any certificate without checking it: for tests only.", advanced=True
+        "false", boolean, "Do not verify the server's certificate. Use this only for tests.", advanced=True
     )
-    http_connect_timeout: float = setting("3", decimal(0.01), "Seconds to connect to Keystone.")
-    http_request_timeout: float = setting("10", decimal(0.01), "Seconds for a whole answer of Keystone.")
+    http_connect_timeout: float = setting("3", decimal(0.01), "Timeout in seconds for connecting to Keystone.")
+    http_request_timeout: float = setting(
+        "10", decimal(0.01), "Timeout in seconds for a complete response from Keystone."
+    )
     http_request_max_retries: int = setting(
-        "3", number(0, 10), "How often a question is repeated when Keystone breaks its answer off.", advanced=True
+        "3", number(0, 10), "Number of retries when Keystone closes the connection during a request.", advanced=True
     )
     memcache_secret_key: str = setting(
         "",
         text,
-        "The secret that cached answers are encrypted with, the same on all proxies; empty: derived from password.",
+        "The secret that encrypts cached validation results. It must be the same on all proxies. If empty, it is "
+        "derived from password.",
         advanced=True,
     )
-    cache_secret_key: str = setting("", text, "Another name of memcache_secret_key.", advanced=True)
+    cache_secret_key: str = setting("", text, "An alias of memcache_secret_key.", advanced=True)
     auth_version: str = setting(
-        "v3", choice("v3", "v3.0", "3", "3.0"), "The version of Keystone's API; no other is spoken.", advanced=True
+        "v3",
+        choice("v3", "v3.0", "3", "3.0"),
+        "The version of Keystone's API. Only version 3 is supported.",
+        advanced=True,
     )
 
     @classmethod
@@ -90,15 +104,17 @@ class AuthtokenSettings(UnusedAuthtokenSettings):
         settings, problems = super().from_pairs(pairs, ignore=ignore)
         for key in ("auth_url", "password"):
             if not getattr(settings, key) and not any(problem.key == key for problem in problems):
-                problems.append(Problem(key, "", "a value: without it no token can be checked"))
+                problems.append(Problem(key, "", "a value, which is required to validate tokens"))
         if not (settings.credentials.username or settings.user_id):
-            problems.append(Problem("username", "", "the user that checks tokens, or user_id"))
+            problems.append(
+                Problem("username", "", "the name of the service user that validates tokens, unless user_id is set")
+            )
         problems = [_hidden(problem) for problem in problems]
         if not problems and settings.trust != Trust():
             try:
                 settings.trust.context()
             except ValueError as error:
-                problems.append(Problem("cafile", settings.cafile, "files that can be used", str(error)))
+                problems.append(Problem("cafile", settings.cafile, "valid certificate and key files", str(error)))
         return settings, problems
 
     @property

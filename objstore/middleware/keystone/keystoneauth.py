@@ -46,7 +46,9 @@ class Keystoneauth:
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if _ACCESS_CONTROL in environ and self._sets_account_acl(environ):
-            refusal = page(HTTPStatus.NOT_IMPLEMENTED, "Accounts of Keystone projects have no ACLs of their own.")
+            refusal = page(
+                HTTPStatus.NOT_IMPLEMENTED, "Account ACLs are not supported for the accounts of Keystone projects."
+            )
             return refusal(environ, start_response)
         if environ.get(AUTHORIZE_OVERRIDE) and not self._allows_overrides:
             withdraw_override(environ)

@@ -30,40 +30,44 @@ class KeystoneauthSettings(Settings):
     SERVICE_service_roles = service. For the empty prefix, put two single quotes before the option name."""
 
     reseller_prefix: tuple[str, ...] = setting(
-        "AUTH", reseller_prefixes, "Accounts are one of these, an underscore and the id of a Keystone project."
+        "AUTH",
+        reseller_prefixes,
+        "Account prefixes. An account name is a prefix, an underscore and a Keystone project id.",
     )
     operator_roles: tuple[str, ...] = setting(
-        "admin, swiftoperator", names, "Who has one of these roles on a project may do everything in its account."
+        "admin, swiftoperator", names, "Project roles that grant full access to the project's account."
     )
     service_roles: tuple[str, ...] = setting(
-        "", names, "If there are any, operators also need an X-Service-Token with one of these roles."
+        "", names, "If set, operators also need an X-Service-Token with one of these roles."
     )
     project_reader_roles: tuple[str, ...] = setting(
-        "", names, "Who has one of these roles on a project may read everything in its account."
+        "", names, "Project roles that grant read access to the project's whole account."
     )
     reseller_admin_role: str = setting(
-        "ResellerAdmin", text, "Who has this role on any project may do everything, and make and delete accounts."
+        "ResellerAdmin",
+        text,
+        "The role, on any project, that grants full access to all accounts, including creating and deleting them.",
     )
     system_reader_roles: tuple[str, ...] = setting(
         "",
         names,
-        "Who has one of these roles on anything may read every account: a name that is used for nothing else.",
+        "Roles, in any scope, that grant read access to all accounts. Choose names that are used for nothing else.",
     )
-    default_domain_id: str = setting("default", text, "The domain in which names may stand in ACLs.")
+    default_domain_id: str = setting("default", text, "The domain in which ACLs may use names instead of ids.")
     allow_names_in_acls: bool = setting(
         "true",
         boolean,
-        "Names of projects and users count in ACLs, when project, user and account are all in the default domain. "
-        "No is better wherever no old ACLs need it: names can be given to others.",
+        "Accept project and user names in ACLs if the project, the user and the account are all in the default "
+        "domain. Disable this unless old ACLs need it, because names can be reassigned.",
     )
     is_admin: bool = setting(
         "false",
         boolean,
-        "Deprecated: a user who has the name of the project, and any role on it, is an operator.",
+        "Deprecated. Treat a user as an operator if they have the project's name and any role on it.",
         advanced=True,
     )
     allow_overrides: bool = setting(
-        "true", boolean, "Let filters before this one authorize a request (temporary URLs).", advanced=True
+        "true", boolean, "Allow earlier filters, such as tempurl, to authorize a request.", advanced=True
     )
 
     @classmethod
@@ -76,7 +80,7 @@ class KeystoneauthSettings(Settings):
         settings = dataclasses.replace(settings, extra={**settings.extra, **own})
         known = {_key(prefix, option) for prefix in settings.reseller_prefix for option in _PER_PREFIX}
         problems += [
-            Problem(key, value, "roles of a prefix that stands in reseller_prefix")
+            Problem(key, value, "an option for a prefix that is listed in reseller_prefix")
             for key, value in own.items()
             if key not in known
         ]

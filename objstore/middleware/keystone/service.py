@@ -88,7 +88,7 @@ class Keystone:
         if self._monotonic() < self._quiet_until:
             raise KeystoneAway(self._why_quiet)
         if self._in_flight >= _IN_FLIGHT_MAX:
-            raise KeystoneAway(f"{self._url}: {_IN_FLIGHT_MAX} requests wait for an answer already")
+            raise KeystoneAway(f"{self._url}: {_IN_FLIGHT_MAX} requests are already waiting for a response")
         self._in_flight += 1
 
     def _validate(self, token: str, query: str) -> Identity | None:
@@ -106,7 +106,7 @@ class Keystone:
             try:
                 identity = identity_of(response.body)
             except NotAToken as error:
-                raise self._failure(f"its answer is of no use: {error}") from None
+                raise self._failure(f"invalid response: {error}") from None
             self._note_success()
             return identity
         if response.status == HTTPStatus.NOT_FOUND and is_refusal(response.body):
@@ -125,16 +125,17 @@ class Keystone:
         response = self._request("POST", "/auth/tokens?nocatalog", [("Content-Type", "application/json")], body)
         if response.status == HTTPStatus.UNAUTHORIZED:
             raise self._suspend(
-                "it refuses our own user and password: check username, password and project_name of this section",
+                "Keystone rejected the service user's credentials; check username, password and project_name in this "
+                "section",
                 _REFUSED_QUIET_S,
             )
         token = response.headers.get("x-subject-token", "")
         if response.status != HTTPStatus.CREATED or not token:
-            raise self._suspend(f"no token for our own user: {_meaning(response.status)}")
+            raise self._suspend(f"cannot obtain a token for the service user: {_meaning(response.status)}")
         try:
             self._token_ends = expiry_of(response.body)
         except NotAToken as error:
-            raise self._suspend(f"no token for our own user: {error}") from None
+            raise self._suspend(f"cannot obtain a token for the service user: {error}") from None
         self._token = token
         return token
 
@@ -167,14 +168,14 @@ class Keystone:
         logged, when = self._last_logged
         if logged != why or now - when > _LOG_AGAIN_S:
             self._last_logged = (why, now)
-            self._logger.error("keystone=%s: tokens cannot be checked: %s", self._url, why)
+            self._logger.error("keystone=%s: cannot validate tokens: %s", self._url, why)
         return error
 
     def _note_success(self) -> None:
         self._quiet_until = 0.0
         if self._last_logged[0]:
             self._last_logged = ("", 0.0)
-            self._logger.info("keystone=%s: answers again", self._url)
+            self._logger.info("keystone=%s: available again", self._url)
 
 
 def api_url(auth_url: str) -> str:
@@ -185,7 +186,7 @@ def api_url(auth_url: str) -> str:
 
 def _meaning(status: int) -> str:
     if status == HTTPStatus.FORBIDDEN:
-        return "403: our own user may not check tokens; it needs a role for that, such as service or admin"
+        return "403: the service user may not validate tokens; give it a role such as service or admin"
     if status == HTTPStatus.NOT_FOUND:
-        return "404 of something that is no Keystone: check auth_url"
-    return f"it answers {status}"
+        return "404 from a server that is not Keystone; check auth_url"
+    return f"unexpected status {status}"

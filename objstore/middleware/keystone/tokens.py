@@ -79,7 +79,7 @@ def identity_of(body: bytes) -> Identity:
         user = token["user"]
         if token.get("application_credential", {}).get("access_rules") is not None:
             # The request did not offer to enforce access rules, so Keystone should have rejected this token.
-            raise NotAToken("a token with access rules, which are not served here")
+            raise NotAToken("the token has access rules, which are not supported")
         project, domain = token.get("project") or {}, token.get("domain") or {}
         return Identity(
             user_id=_text(user, "id"),
@@ -99,7 +99,7 @@ def identity_of(body: bytes) -> Identity:
     except NotAToken:
         raise
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise NotAToken("not a description of a token") from None
+        raise NotAToken("the document does not describe a token") from None
 
 
 def expiry_of(body: bytes) -> float:
@@ -107,7 +107,7 @@ def expiry_of(body: bytes) -> float:
     try:
         return seconds_of(json.loads(body)["token"]["expires_at"])
     except (ValueError, KeyError, TypeError, RecursionError):
-        raise NotAToken("not a description of a token") from None
+        raise NotAToken("the document does not describe a token") from None
 
 
 def is_refusal(body: bytes) -> bool:
@@ -131,12 +131,12 @@ def seconds_of(stamp: str) -> float:
 
 def _roles(roles: Any) -> tuple[str, ...]:
     if not isinstance(roles, list) or len(roles) > _ROLES_AT_MOST:
-        raise NotAToken("no list of roles, or too long a one")
+        raise NotAToken("the list of roles is invalid or too long")
     return tuple(sorted(_text(role, "name") for role in roles))
 
 
 def _text(fields: Mapping[str, Any], name: str) -> str:
     value = fields[name]
     if not isinstance(value, str) or not value or len(value) > _NAME_CHARACTERS or has_control_characters(value):
-        raise NotAToken(f"{name}: no name")
+        raise NotAToken(f"{name} is not a valid name")
     return value

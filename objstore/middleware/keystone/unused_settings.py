@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from objstore.config.settings import unused
 from objstore.middleware.keystone.user_settings import KeystoneUserSettings
 
-_CACHE = "answers are cached, always encrypted, where the filter cache of this pipeline says"
-_NO_CATALOG = "auth_url is asked, whatever the catalog says"
-_ONE_FILE = "all options stand in this section"
-_BOUND = "tokens are not bound to anything"
-_SIGNED = "Keystone is asked about every token, and no signature is checked here"
+_CACHE = "validation results are always encrypted and stored by the pipeline's cache filter"
+_NO_CATALOG = "auth_url is always used, regardless of the catalog"
+_ONE_FILE = "all options are read from this section"
+_BOUND = "token binding is not supported"
+_SIGNED = "Keystone validates every token, so no signatures are verified locally"
 
 
 @dataclass(frozen=True)
@@ -43,7 +43,7 @@ class UnusedAuthtokenSettings(KeystoneUserSettings):
     region_name: str = unused(_NO_CATALOG)
     interface: str = unused(_NO_CATALOG)
     service_type: str = unused("tokens with access rules are refused")
-    include_service_catalog: str = unused("nobody here needs the catalog", "false")
+    include_service_catalog: str = unused("the service catalog is not used", "false")
     auth_section: str = unused(_ONE_FILE)
     oslo_config_project: str = unused(_ONE_FILE)
     oslo_config_file: str = unused(_ONE_FILE)
@@ -52,12 +52,12 @@ class UnusedAuthtokenSettings(KeystoneUserSettings):
     hash_algorithms: str = unused(_SIGNED)
     check_revocations_for_cached: str = unused(_SIGNED)
     revocation_cache_time: str = unused(_SIGNED)
-    identity_uri: str = unused("it is auth_url that counts")
-    auth_host: str = unused("it is auth_url that counts")
-    auth_port: str = unused("it is auth_url that counts")
-    auth_protocol: str = unused("it is auth_url that counts")
-    auth_admin_prefix: str = unused("it is auth_url that counts")
-    admin_user: str = unused("it is username that counts")
-    admin_password: str = unused("it is password that counts")
-    admin_tenant_name: str = unused("it is project_name that counts")
-    admin_token: str = unused("our own token is got with username and password")
+    identity_uri: str = unused("use auth_url instead")
+    auth_host: str = unused("use auth_url instead")
+    auth_port: str = unused("use auth_url instead")
+    auth_protocol: str = unused("use auth_url instead")
+    auth_admin_prefix: str = unused("use auth_url instead")
+    admin_user: str = unused("use username instead")
+    admin_password: str = unused("use password instead")
+    admin_tenant_name: str = unused("use project_name instead")
+    admin_token: str = unused("the service token is obtained with username and password")

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from objstore.config.settings import Kind, Settings, choice, setting, text
 from objstore.middleware.keystone.tokens import Credentials
 
-_scope = Kind(choice("", "all").parse, "all, or nothing")
+_scope = Kind(choice("", "all").parse, "all, or an empty value")
 
 
 @dataclass(frozen=True)
@@ -20,32 +20,44 @@ class KeystoneUserSettings(Settings):
     username: str = setting(
         "",
         text,
-        "Our own user in Keystone: with the role service or admin to check tokens, or one that reads secrets for keys.",
+        "The service user in Keystone. It needs the role service or admin to validate tokens, or read access to the "
+        "secrets to fetch keys.",
     )
-    user_id: str = setting("", text, "The id of our user, instead of username and its domain.", advanced=True)
-    user_domain_id: str = setting("", text, "The id of our user's domain; default where user_domain_name is empty too.")
-    user_domain_name: str = setting("", text, "The name of our user's domain, instead of its id.", advanced=True)
-    password: str = setting("", text, "The password of our user.")
-    project_name: str = setting("", text, "The project that our own token is for, such as service.")
+    user_id: str = setting("", text, "The id of the service user, instead of username and its domain.", advanced=True)
+    user_domain_id: str = setting(
+        "", text, "The id of the service user's domain. If user_domain_name is also empty, the default domain is used."
+    )
+    user_domain_name: str = setting(
+        "", text, "The name of the service user's domain, instead of its id.", advanced=True
+    )
+    password: str = setting("", text, "The password of the service user.")
+    project_name: str = setting("", text, "The project to which the service user's token is scoped, such as service.")
     project_id: str = setting("", text, "The id of that project, instead of its name and domain.", advanced=True)
     project_domain_id: str = setting(
-        "", text, "The id of that project's domain; default where project_domain_name is empty too."
+        "", text, "The id of that project's domain. If project_domain_name is also empty, the default domain is used."
     )
     project_domain_name: str = setting("", text, "The name of that project's domain, instead of its id.", advanced=True)
 
     default_domain_id: str = setting(
-        "", text, "The id of the domain of our user and its project, where they name none.", advanced=True
+        "", text, "The id of the default domain for the service user and its project.", advanced=True
     )
     default_domain_name: str = setting("", text, "The name of that domain, instead of its id.", advanced=True)
-    user_name: str = setting("", text, "Another name of username.", advanced=True)
+    user_name: str = setting("", text, "An alias of username.", advanced=True)
     tenant_id: str = setting("", text, "The former name of project_id.", advanced=True)
     tenant_name: str = setting("", text, "The former name of project_name.", advanced=True)
     system_scope: str = setting(
-        "", _scope, "all: our own token is for the whole system, not for a project.", advanced=True
+        "",
+        _scope,
+        "Set to all to scope the service user's token to the whole system instead of a project.",
+        advanced=True,
     )
-    domain_id: str = setting("", text, "The domain that our own token is for, instead of a project.", advanced=True)
+    domain_id: str = setting(
+        "", text, "The domain to which the service user's token is scoped, instead of a project.", advanced=True
+    )
     domain_name: str = setting("", text, "The name of that domain, instead of its id.", advanced=True)
-    trust_id: str = setting("", text, "The trust that our own token is for, instead of a project.", advanced=True)
+    trust_id: str = setting(
+        "", text, "The trust to which the service user's token is scoped, instead of a project.", advanced=True
+    )
 
     @property
     def credentials(self) -> Credentials:

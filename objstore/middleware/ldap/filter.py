@@ -61,6 +61,6 @@ def _directory_users(settings: LdapauthSettings, file: str) -> Users:
         return People(settings, server)
     except ValueError as error:
         wrong = Problem(
-            "user_filter", settings.user_filter, "filters as RFC 4515 has them, here and in group_filter", str(error)
+            "user_filter", settings.user_filter, "valid RFC 4515 filters in user_filter and group_filter", str(error)
         )
         raise ConfigError(located([wrong], file, "filter:ldapauth")) from None

@@ -112,7 +112,7 @@ class People:
         try:
             return self._lookups.run(identity, lambda: self._look_up(identity))
         except GivenUp:
-            raise LdapAway(f"{self._server}: the question was given up") from None
+            raise LdapAway(f"{self._server}: the lookup was cancelled") from None
 
     def _look_up(self, identity: str) -> _Lookup:
         account, _, name = identity.partition(":")
@@ -219,7 +219,7 @@ class People:
         settings = self._settings
         try:
             if settings.bind_dn and not connection.bind(settings.bind_dn, settings.bind_password):
-                raise LdapAway(f"{self._server}: refuses bind_dn {settings.bind_dn!r} with the password configured")
+                raise LdapAway(f"{self._server}: rejected bind_dn {settings.bind_dn!r}; check bind_password")
         except BaseException:
             connection.close()
             raise
@@ -238,7 +238,7 @@ class _Permit:
             with green.deadline(self._server.timeout_s):
                 self._slots.acquire()
         except TimedOut:
-            raise LdapAway(f"{self._server}: too many wait for it") from None
+            raise LdapAway(f"{self._server}: timed out waiting for a free connection") from None
 
     def __exit__(self, *_: object) -> None:
         self._slots.release()

@@ -33,13 +33,13 @@ def _template(*fields: str) -> Kind:
     def parse(value: str) -> str:
         unknown = [found for found in _FIELD.findall(value) if found not in fields]
         if unknown or "{" in _FIELD.sub("", value) or "}" in _FIELD.sub("", value):
-            raise ValueError(f"only {{{'}, {'.join(fields)}}} may stand in braces")
+            raise ValueError(f"only {{{'}, {'.join(fields)}}} may appear in braces")
         return value
 
     return Kind(parse, f"text with {', '.join('{' + field + '}' for field in fields)}")
 
 
-_ldap_url = Kind(_url, "ldap://host, ldaps://host, with :port where it is another")
+_ldap_url = Kind(_url, "ldap://host or ldaps://host, with an optional :port")
 
 
 @dataclass(frozen=True)
@@ -50,60 +50,76 @@ class LdapauthSettings(TempauthSettings):
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (KEY_PREFIX, KEY_LINE)
 
-    ldap_url: str = setting("", _ldap_url, "The directory; ldaps:// speaks TLS from the first byte.")
-    start_tls: bool = setting("true", boolean, "With ldap://: start TLS before anything else is sent.")
+    ldap_url: str = setting(
+        "", _ldap_url, "The URL of the directory. With ldaps://, the connection uses TLS from the start."
+    )
+    start_tls: bool = setting("true", boolean, "With ldap://, send StartTLS before anything else.")
     allow_plaintext: bool = setting(
         "false",
         boolean,
-        "Allow connections without any TLS: passwords then cross the network in clear text.",
+        "Allow connections without TLS. Passwords then cross the network in clear text.",
         advanced=True,
     )
-    cafile: str = setting("", text, "Authorities that sign the directory's certificate, in PEM; empty: the system's.")
-    certfile: str = setting("", text, "Our certificate, where the directory asks for one.", advanced=True)
-    keyfile: str = setting("", text, "The private key of certfile; empty: certfile has it too.", advanced=True)
+    cafile: str = setting(
+        "", text, "PEM file of the CAs that sign the directory's certificate. If empty, the system's CAs are used."
+    )
+    certfile: str = setting("", text, "The client certificate, if the directory requires one.", advanced=True)
+    keyfile: str = setting(
+        "", text, "The private key of certfile. If empty, the key is read from certfile.", advanced=True
+    )
     insecure: bool = setting(
-        "false", boolean, "Accept any certificate without checking it: for tests only.", advanced=True
+        "false", boolean, "Do not verify the server's certificate. Use this only for tests.", advanced=True
     )
     bind_dn: str = setting(
-        "", text, "The user as whom people are looked up; empty: anonymously, where the directory allows that."
+        "",
+        text,
+        "The DN with which to bind for searches. If empty, searches are anonymous, which the directory must allow.",
     )
     bind_password: str = setting("", text, "The password of bind_dn.")
-    user_base: str = setting("", text, "Where users are, such as ou=people,dc=example,dc=org.")
+    user_base: str = setting("", text, "The base DN of user searches, such as ou=people,dc=example,dc=org.")
     user_filter: str = setting(
-        "(uid={user})", _template("user"), "The filter that finds a user's entry; it must match exactly one."
+        "(uid={user})", _template("user"), "The filter that finds a user's entry. It must match exactly one entry."
     )
-    group_base: str = setting("", text, "Where groups are, such as ou=groups,dc=example,dc=org.")
+    group_base: str = setting("", text, "The base DN of group searches, such as ou=groups,dc=example,dc=org.")
     group_filter: str = setting(
         "(member={dn})",
         _template("dn", "user"),
-        "The filter that finds a user's groups; for posixGroup: (memberUid={user}).",
+        "The filter that finds a user's groups. For posixGroup, use (memberUid={user}).",
     )
     group_attribute: str = setting("cn", text, "The attribute that holds a group's name.")
     member_group: str = setting(
-        "{account}", _template("account"), "The group of an account's members: they are let in where ACLs name them."
+        "{account}",
+        _template("account"),
+        "The group of an account's members. They have the access that ACLs grant them.",
     )
     admin_group: str = setting(
         "{account}-admins", _template("account"), "The group of an account's administrators, who own it."
     )
-    reseller_admin_group: str = setting("", text, "The group of those who may do everything; empty: nobody.")
-    reseller_reader_group: str = setting("", text, "The group of those who may read everything; empty: nobody.")
+    reseller_admin_group: str = setting(
+        "", text, "The group with full access to all accounts. If empty, no group has it."
+    )
+    reseller_reader_group: str = setting(
+        "", text, "The group with read access to all accounts. If empty, no group has it."
+    )
     extra_groups: tuple[str, ...] = setting(
-        "", names, "Further groups of the directory that count here, for require_group and ACLs."
+        "", names, "Additional directory groups that can be used in require_group and in ACLs."
     )
     identity_attributes: tuple[str, ...] = setting(
         "entryUUID, pwdChangedTime, objectGUID, pwdLastSet",
         names,
-        "A token ends when one of these changes in its user's entry.",
+        "Attributes of a user's entry. When one of them changes, the user's tokens become invalid.",
         advanced=True,
     )
     rights_life: float = setting(
         "60",
         decimal(0),
-        "Seconds until the directory is asked again about a user; one who is removed there keeps access for as long.",
+        "Seconds for which a user's permissions are cached. A removed user keeps access for up to this long.",
     )
-    connect_timeout: float = setting("3", decimal(0.01), "Seconds to connect, TLS included.")
-    timeout: float = setting("5", decimal(0.01), "Seconds to wait for the directory's next bytes.")
-    connections: int = setting("4", number(1), "Conversations of a worker with the directory at once.")
+    connect_timeout: float = setting(
+        "3", decimal(0.01), "Timeout in seconds for connecting, including the TLS handshake."
+    )
+    timeout: float = setting("5", decimal(0.01), "Timeout in seconds for each read from the directory.")
+    connections: int = setting("4", number(1), "Maximum number of concurrent directory operations per worker.")
 
     @classmethod
     def from_pairs(
@@ -114,13 +130,13 @@ class LdapauthSettings(TempauthSettings):
             Problem(key, "", expected)
             for key, expected in (
                 ("ldap_url", "the directory's address"),
-                ("user_base", "the DN below which users are"),
-                ("group_base", "the DN below which groups are"),
+                ("user_base", "the base DN of user searches"),
+                ("group_base", "the base DN of group searches"),
             )
             if not getattr(settings, key) and not any(problem.key == key for problem in problems)
         ]
         if settings.accept_unbound_tokens:
-            problems.append(Problem("accept_unbound_tokens", "yes", "no: nothing would end such tokens"))
+            problems.append(Problem("accept_unbound_tokens", "yes", "no, because unbound tokens could not be revoked"))
         if "{user}" not in settings.user_filter:
             problems.append(Problem("user_filter", settings.user_filter, "a filter with {user} in it"))
         if "{account}" not in settings.admin_group or "{account}" not in settings.member_group:
@@ -129,13 +145,17 @@ class LdapauthSettings(TempauthSettings):
             problems.append(Problem("bind_dn", settings.bind_dn, "bind_dn and bind_password, or neither"))
         if settings.ldap_url and not (settings.has_tls or settings.allow_plaintext):
             problems.append(
-                Problem("start_tls", "no", "yes, or ldaps://: passwords would cross the network in the clear")
+                Problem(
+                    "start_tls",
+                    "no",
+                    "yes, or an ldaps:// URL, because passwords would otherwise cross the network in clear text",
+                )
             )
         if not problems and settings.trust != Trust():
             try:
                 settings.trust.context()
             except ValueError as error:
-                problems.append(Problem("cafile", settings.cafile, "files that can be used", str(error)))
+                problems.append(Problem("cafile", settings.cafile, "valid certificate and key files", str(error)))
         return settings, problems
 
     def users(self) -> dict[str, User]:

@@ -129,7 +129,7 @@ class LdapConnection:
         # The library would otherwise retain the password.
         self._ldap.password = None
         if code != _SUCCESS and code not in _REFUSED:
-            raise LdapAway(f"{self._server}: a login was answered with {self._ldap.result['description']}")
+            raise LdapAway(f"{self._server}: a bind failed with {self._ldap.result['description']}")
         return bool(code == _SUCCESS)
 
     def search(self, base: str, filter_: str, attributes: Sequence[str], at_most: int) -> list[Entry]:
@@ -149,7 +149,7 @@ class LdapConnection:
             raise LdapAway(f"{self._server}: a search below {base!r} ended with {self._ldap.result['description']}")
         found = [_entry(item) for item in self._ldap.response or () if item.get("type") == "searchResEntry"]
         if code == _SIZE_LIMIT and len(found) <= at_most:
-            raise LdapAway(f"{self._server}: cut a search below {base!r} off after {len(found)} entries")
+            raise LdapAway(f"{self._server}: truncated a search below {base!r} after {len(found)} entries")
         return found[: at_most + 1]
 
     @property
@@ -176,10 +176,10 @@ class LdapConnection:
         except (PeerError, OSError) as error:
             raise LdapAway(f"{self._server}: {error}") from None
         except TimedOut:
-            raise LdapAway(f"{self._server}: no answer within {self._server.timeout_s:g} s") from None
+            raise LdapAway(f"{self._server}: no response within {self._server.timeout_s:g} s") from None
         except Exception as error:
             # The library's decoders have no common exception type for a malformed response.
-            raise LdapAway(f"{self._server}: an answer that cannot be read ({type(error).__name__})") from error
+            raise LdapAway(f"{self._server}: malformed response ({type(error).__name__})") from error
 
 
 def _entry(item: dict[str, Any]) -> Entry:
@@ -207,7 +207,7 @@ class _Transport:
     def secure(self) -> None:
         """Starts TLS. Plaintext that follows the StartTLS response is treated as an injection attempt."""
         if not self.stream.is_silent():
-            raise OSError("data in the clear after StartTLS")
+            raise OSError("unexpected plaintext data after StartTLS")
         assert isinstance(self.stream, PlainStream) and self._server.tls is not None
         deadline = monotonic() + self._server.timeout_s
         self.stream = secured(self.stream, self._server.tls, self._server.host, deadline)
@@ -220,7 +220,7 @@ class _Transport:
         data: bytes = self.stream.recv(size, self._server.timeout_s)
         self._left -= len(data)
         if self._left < 0:
-            raise OSError(f"an answer of more than {_RESPONSE_BYTES} bytes")
+            raise OSError(f"the response is larger than {_RESPONSE_BYTES} bytes")
         return data
 
     def shutdown(self, how: int) -> None:

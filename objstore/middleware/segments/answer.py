@@ -109,5 +109,5 @@ def _start(large: LargeObject, status: int, headers: dict[str, str], parts: Call
 
 
 def conflict(error: SegmentFailed) -> Response:
-    _log.warning("a large object cannot be read: %s", error)
+    _log.warning("cannot read a large object: %s", error)
     return page(HTTPStatus.CONFLICT, "A segment of this object is missing, has changed, or may not be read.")

@@ -78,15 +78,15 @@ def _difference(response: SubResponse, piece: Piece) -> str:
     """Returns how a response differs from the requested piece, or '' if it matches."""
     is_whole = piece.span.size == piece.size
     if response.status != (HTTPStatus.OK if is_whole else HTTPStatus.PARTIAL_CONTENT):
-        return f"answered with {response.status_line}"
+        return f"the response was {response.status_line}"
     headers = response.headers
     etag = headers.get("etag", "").strip('"')
     if etag != piece.etag:
-        return f"its ETag is {etag}, the manifest says {piece.etag}"
+        return f"its ETag is {etag}, but the manifest has {piece.etag}"
     if headers.get("content-length") != str(piece.span.size):
-        return f"{headers.get('content-length')} bytes came, {piece.span.size} were asked for"
+        return f"received {headers.get('content-length')} bytes, but requested {piece.span.size}"
     if not is_whole and headers.get("content-range") != piece.span.content_range(piece.size):
-        return f"it is {headers.get('content-range')}, the manifest says {piece.size} bytes"
+        return f"its Content-Range is {headers.get('content-range')}, but the manifest has {piece.size} bytes"
     return ""
 
 

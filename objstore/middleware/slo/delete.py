@@ -87,7 +87,7 @@ class SloDelete:
         segments = [segment for segment in manifest.segments if segment.data is None]
         containers = {segment.name.split("/", 2)[1] for segment in segments}
         if len(containers) != 1 or any(segment.is_manifest for segment in segments):
-            why = "async=on needs all segments in one container, and no manifests among them."
+            why = "async=on requires that all segments are in one container and that none is a manifest."
             return page(HTTPStatus.BAD_REQUEST, why)
         (container,) = containers
         child = child_environ(environ, "DELETE", _path(path, f"/{container}"), source="SLO")

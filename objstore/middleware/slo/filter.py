@@ -49,7 +49,7 @@ class Slo:
                 return rewritten(self._app, environ, start_response, b"slo_etag=", _show_etag)
         elif method in ("PUT", "POST", "DELETE"):
             if _FLAG_KEY in environ and method != "DELETE":
-                why = "X-Static-Large-Object is set by the cluster alone; PUT a manifest with ?multipart-manifest=put."
+                why = "Clients cannot set X-Static-Large-Object. PUT a manifest with ?multipart-manifest=put."
                 return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
             ask_for_manifests(environ, whole=False)
             if "multipart-manifest" in environ.get("QUERY_STRING", ""):

@@ -98,7 +98,7 @@ class Manifest:
             entries = json.loads(text)
             return cls([_loaded(entry) for entry in entries])
         except (ValueError, RecursionError, TypeError, KeyError, AttributeError) as error:
-            raise BrokenManifest(f"the stored manifest is none: {error!r}") from None
+            raise BrokenManifest(f"the stored manifest is invalid: {error!r}") from None
 
     @property
     def etag(self) -> str:

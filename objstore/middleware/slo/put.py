@@ -184,7 +184,7 @@ class SloPut:
         etag = manifest.etag
         given = environ.pop("HTTP_ETAG", "").strip().strip('"')
         if given and given != etag:
-            why = f"The segments make the ETag {etag}, the request says {given}."
+            why = f"The ETag of the segments is {etag}, but the request specifies {given}."
             return _from_page(page(HTTPStatus.UNPROCESSABLE_ENTITY, why))
         body = manifest.dump()
         environ.pop("HTTP_TRANSFER_ENCODING", None)

@@ -58,7 +58,7 @@ class SloRead:
             if _PART_NUMBER in parameters:
                 part = _part_number(parameters[_PART_NUMBER])
                 if part is None or "HTTP_RANGE" in environ:
-                    why = "part-number must be a whole number from 1, and no Range may be asked for beside it."
+                    why = "part-number must be a positive whole number, and cannot be combined with Range."
                     return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
         ask_for_manifests(environ, whole=part is not None)
         result = call(self._app, environ)
@@ -164,7 +164,7 @@ class SloRead:
                 yield Piece(path, segment.etag, segment.size, used)
                 continue
             if depth >= DEPTH_MAX:
-                raise SegmentFailed(path, f"more than {DEPTH_MAX} manifests within each other")
+                raise SegmentFailed(path, f"manifests are nested more than {DEPTH_MAX} levels deep")
             inner = self._inner(source, path, segment.etag)
             yield from self._parts(source, root, inner, used, depth + 1)
 
@@ -187,13 +187,13 @@ class SloRead:
         result = source.get(path)
         if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
             result.close()
-            raise SegmentFailed(path, f"answered with {result.status_line}, expected a manifest")
+            raise SegmentFailed(path, f"expected a manifest, but the response was {result.status_line}")
         try:
             manifest = Manifest.load(result.read(STORED_BYTES_MAX))
         except BrokenManifest as error:
             raise SegmentFailed(path, str(error)) from None
         if manifest.etag != etag:
-            raise SegmentFailed(path, f"its ETag is {manifest.etag}, the manifest says {etag}")
+            raise SegmentFailed(path, f"its ETag is {manifest.etag}, but the manifest has {etag}")
         return manifest
 
     def _manifest(self, environ: Environ, start_response: StartResponse, *, is_raw: bool) -> Iterable[bytes]:

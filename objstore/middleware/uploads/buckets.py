@@ -115,7 +115,9 @@ class BucketUploads:
             flagged.discard()
             if flagged.is_success:
                 return None
-        return plain(HTTPStatus.SERVICE_UNAVAILABLE, "The container for uploads could not be made; please try again.")
+        return plain(
+            HTTPStatus.SERVICE_UNAVAILABLE, "The container for uploads could not be created. Please try again."
+        )
 
     # The bucket itself
 
@@ -140,7 +142,9 @@ class BucketUploads:
             try:
                 self._cleanup.clear(environ, path)
             except Unlisted as error:
-                _log.warning("bucket=%r: its uploads are left behind: %s", environ["PATH_INFO"], error)
+                _log.warning(
+                    "bucket=%r: cannot delete the uploads of the deleted bucket: %s", environ["PATH_INFO"], error
+                )
         start_response(response.status_line, response.header_list)
         return response.body
 
@@ -158,7 +162,9 @@ class BucketUploads:
             try:
                 self._cleanup.release(environ, path, info, before)
             except (Unsure, Unlisted) as error:
-                _log.warning("path=%r upload=%s: its parts stay: %s", environ["PATH_INFO"], before.upload, error)
+                _log.warning(
+                    "path=%r upload=%s: the parts were not deleted: %s", environ["PATH_INFO"], before.upload, error
+                )
         start_response(response.status_line, response.header_list)
         return response.body
 

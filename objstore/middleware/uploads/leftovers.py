@@ -87,7 +87,7 @@ class Leftovers:
     def release(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: Made) -> bool:
         """Deletes the parts of an upload and returns True, unless an object under the key in `path` needs them.
 
-        Raises PartUseUnknown or ListingFailed.
+        Raises PartUseUnknown or IncompleteListing.
         """
         if self._object_using_parts(environ, path, info, made) is not None:
             return False
@@ -113,11 +113,14 @@ class Leftovers:
             return self._abort(environ, path, info, uploaded, record)
         try:
             if self._object_using_parts(environ, path, info, uploaded) is not None:
-                return plain(HTTPStatus.CONFLICT, "An object needs the parts of this upload.")
+                return plain(HTTPStatus.CONFLICT, "An object still uses the parts of this upload.")
             self._remove(environ, path, upload)
         except (Unsure, Unlisted) as error:
-            _log.warning("path=%r upload=%s: it stays: %s", environ["PATH_INFO"], upload, error)
-            return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Whether an object needs the parts is not known; try again.")
+            _log.warning("path=%r upload=%s: the upload was not deleted: %s", environ["PATH_INFO"], upload, error)
+            return plain(
+                HTTPStatus.SERVICE_UNAVAILABLE,
+                "Could not determine whether an object uses the parts. Please try again.",
+            )
         return plain(self._delete_record(environ, record))
 
     def _abort(self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made, record: str) -> Response:
@@ -140,7 +143,10 @@ class Leftovers:
         except (Unsure, Unlisted) as error:
             # The account-upload-reaper deletes them later.
             _log.warning(
-                "path=%r upload=%s: its parts stay for a day: %s", environ["PATH_INFO"], uploaded.upload, error
+                "path=%r upload=%s: the parts remain until the upload reaper deletes them after a day: %s",
+                environ["PATH_INFO"],
+                uploaded.upload,
+                error,
             )
         return plain(status)
 
@@ -152,7 +158,7 @@ class Leftovers:
         return HTTPStatus.NO_CONTENT if is_gone else removed.status
 
     def clear(self, environ: Environ, path: ClientPath) -> None:
-        """Deletes the hidden container of a deleted bucket, with its contents. Raises ListingFailed."""
+        """Deletes the hidden container of a deleted bucket, with its contents. Raises IncompleteListing."""
         hidden = hidden_container(path.container or "")
         names = [row["name"] for row in listed(self._app, environ, path, hidden, "")]
         uploads = {name: parsed[2] for name in names if (parsed := parse_upload(name)) is not None}
@@ -168,7 +174,7 @@ class Leftovers:
     def _object_using_parts(
         self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made
     ) -> Made | None:
-        """Returns an object that needs the parts, or None. Raises PartUseUnknown or ListingFailed."""
+        """Returns an object that needs the parts, or None. Raises PartUseUnknown or IncompleteListing."""
         for container, name in self._locations(environ, path, info, uploaded):
             response = read_current(self._app, environ, _path(path, container, name), "HEAD")
             response.discard()
@@ -183,7 +189,7 @@ class Leftovers:
     def _locations(
         self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made
     ) -> Iterator[tuple[str, str]]:
-        """Yields (container, object) of every location that may need the parts. Raises ListingFailed.
+        """Yields (container, object) of every location that may need the parts. Raises IncompleteListing.
 
         The key comes first, because an object is stored as a version before it leaves its key.
         """
@@ -219,7 +225,7 @@ class Leftovers:
             raise Unsure(f"{record!r}: {response.status_line}")
 
     def _remove(self, environ: Environ, path: ClientPath, upload: str) -> None:
-        """Deletes the parts and the record that the upload was completed. Raises ListingFailed."""
+        """Deletes the parts and the record that the upload was completed. Raises IncompleteListing."""
         assert path.container is not None and path.obj is not None
         hidden = hidden_container(path.container)
         if is_id(upload):
@@ -237,7 +243,7 @@ class Leftovers:
             self._delete_now(environ, path, container, names)
 
     def _delete_now(self, environ: Environ, path: ClientPath, container: str, names: Sequence[str]) -> None:
-        """Deletes objects immediately. Raises ListingFailed if any may remain."""
+        """Deletes objects immediately. Raises IncompleteListing if any may remain."""
 
         def delete(name: str) -> bool:
             response = call(self._app, internal(environ, "DELETE", _path(path, container, name)))

@@ -168,7 +168,7 @@ def listed(
 
     page_rows: The number of rows to request at a time, or 0 for the server's limit.
 
-    Raises ListingFailed.
+    Raises IncompleteListing.
     """
     place = wsgi_of(f"/{path.version}/{path.account}/{container}")
     query = {"format": "json", "prefix": prefix, "reverse": str(reverse).lower()}

@@ -96,7 +96,7 @@ class ContainerVersions:
             if not self._settings.allow_versioned_writes:
                 raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Versioned Writes is disabled"))
             if _ENABLED_KEY in environ or info.sysmeta.get("versions-container"):
-                why = "A container has either X-Versions-Enabled or X-Versions-Location, not both."
+                why = "A container cannot have both X-Versions-Enabled and X-Versions-Location."
                 raise _Refused(page(HTTPStatus.BAD_REQUEST, why))
             archive = container_named(location)
             if "/" in location or archive is None:
@@ -114,7 +114,7 @@ class ContainerVersions:
         if not self._settings.allow_object_versioning:
             raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Object versioning is disabled"))
         if location_of(info) or environ.get(_key(_SYS_LOCATION)):
-            why = "Versions are kept in another container already: remove X-Versions-Location first."
+            why = "This container already archives versions in another container. Remove X-Versions-Location first."
             raise _Refused(page(HTTPStatus.BAD_REQUEST, why))
         denied = denial(Request(environ))
         if denied is not None:
@@ -143,7 +143,7 @@ class ContainerVersions:
             posted.discard()
             if not posted.is_success:
                 response.close()
-                raise _Refused(_unavailable("The container is there, but versions could not be switched on."))
+                raise _Refused(_unavailable("The container was created, but versioning could not be enabled."))
         start_response(response.status_line, response.header_list)
         return response.body
 
@@ -155,7 +155,7 @@ class ContainerVersions:
         if response.status == HTTPStatus.BAD_REQUEST:
             raise _Refused(Response(response.status, response.headers, text))
         if not response.is_success:
-            raise _Refused(_unavailable("The container for versions could not be made."))
+            raise _Refused(_unavailable("The versions container could not be created."))
 
     def _set_enabled(self, environ: Environ, path: ClientPath, *, is_on: bool = True) -> None:
         environ[_key(_SYS_ENABLED)] = str(is_on)
@@ -175,11 +175,11 @@ class ContainerVersions:
             hidden = call(self._app, internal(environ, "DELETE", _hidden_path(path)))
             hidden.discard()
             if hidden.status == HTTPStatus.CONFLICT:
-                return page(HTTPStatus.CONFLICT, "Versions of objects are left: see ?versions.")(
+                return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")(
                     environ, start_response
                 )
             if not (hidden.is_success or hidden.status == HTTPStatus.NOT_FOUND):
-                return _unavailable("The container for versions could not be removed.")(environ, start_response)
+                return _unavailable("The versions container could not be deleted.")(environ, start_response)
         return self._app(environ, start_response)
 
     # Reading

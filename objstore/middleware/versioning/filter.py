@@ -95,7 +95,10 @@ class VersionedWrites:
             location, mode = found
             if method in ("PUT", "DELETE") and version_id not in ("", NULL):
                 # Legacy versions are separate objects without ids, so the request must not affect the current object.
-                why = "Versions of this container have no ids; they are objects of the container that it names."
+                why = (
+                    "This container uses legacy versioning, which has no version ids. Its versions are objects in its "
+                    "archive container."
+                )
                 return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
             if method == "PUT":
                 return self._legacy.put(environ, start_response, path, info, location)
@@ -113,7 +116,9 @@ class VersionedWrites:
             return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
         method = environ["REQUEST_METHOD"]
         if at is not None or method in ("PUT", "POST"):
-            return page(HTTPStatus.BAD_REQUEST, "This container keeps no versions.")(environ, start_response)
+            return page(HTTPStatus.BAD_REQUEST, "Versioning is not enabled for this container.")(
+                environ, start_response
+            )
         response = call(self._app, environ)
         shown = [(VERSION_ID, NULL)] if method in ("GET", "HEAD") else []
         start_response(response.status_line, [*response.header_list, *shown])

@@ -201,10 +201,10 @@ class LegacyVersions:
                 continue
             if found.status != HTTPStatus.OK:
                 found.close()
-                raise _Refused(_unavailable("The last version could not be read."))
+                raise _Refused(_unavailable("The previous version could not be read."))
             restored = store(self._app, environ, found, own, x_object_sysmeta_objstore_restored=time)
             if not restored.is_success:
-                raise _Refused(_unavailable("The last version could not be brought back."))
+                raise _Refused(_unavailable("The previous version could not be restored."))
             self._remove(environ, version, *skipped)
             return plain(HTTPStatus.NO_CONTENT)
         self._remove(environ, *skipped)
@@ -287,7 +287,7 @@ def _check(stored: SubResponse) -> None:
 
 
 def _missing() -> Response:
-    return page(HTTPStatus.PRECONDITION_FAILED, "The container for versions does not exist, or takes no version.")
+    return page(HTTPStatus.PRECONDITION_FAILED, "The container for versions does not exist or rejected the version.")
 
 
 def _unavailable(why: str) -> Response:

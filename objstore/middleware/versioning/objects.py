@@ -208,7 +208,7 @@ class ObjectVersions:
     ) -> Iterable[bytes]:
         at = parse_id(version_id)
         if at is None:
-            raise BadRequest("The null version cannot be made current: it is what is current, or is nowhere.")
+            raise BadRequest("The null version cannot be restored, because it is either current or does not exist.")
         if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
             raise Refused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
         self._authorize(environ, info)
@@ -227,7 +227,9 @@ class ObjectVersions:
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
     ) -> Iterable[bytes]:
         if version_id:
-            raise BadRequest("POST takes no version-id: only the current version's metadata can be changed.")
+            raise BadRequest(
+                "POST does not accept version-id. Only the metadata of the current version can be changed."
+            )
         if keys.S3_REQUEST not in environ and sets_expiry(environ) and is_enabled(info):
             self._authorize(environ, info)
             if self.current(environ, path).is_plain:
@@ -355,7 +357,7 @@ class ObjectVersions:
         if response.status == HTTPStatus.NOT_FOUND:
             return None
         if response.status != HTTPStatus.OK:
-            raise Refused(unavailable("Whether the version exists could not be found out."))
+            raise Refused(unavailable("The version could not be read."))
         etag = headers.get("x-symlink-target-etag") or headers.get("etag", "").strip('"')
         size = int(headers.get("content-length", "0"))
         return Version(at, etag, size, headers.get("content-type", ""), row_etags_of(headers))
@@ -418,7 +420,7 @@ class ObjectVersions:
         response = read_current(self._app, environ, environ["PATH_INFO"], "HEAD")
         response.discard()
         if response.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-            raise Refused(unavailable("The current version could not be found out."))
+            raise Refused(unavailable("The current version could not be determined."))
         link = Link.of(_as_stored(response.headers), path)
         found = link.version_id(path) if link is not None else ""
         timestamp = response.headers.get(CHANGED)

@@ -34,7 +34,7 @@ def is_kept(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
 
 
 def other_versions(app: WSGIApp, environ: Environ, path: ClientPath, info: ContainerInfo, asked: str) -> Iterator[str]:
-    """Yields the names of all versions that remain after a DELETE, newest first. Raises ListingFailed.
+    """Yields the names of all versions that remain after a DELETE, newest first. Raises IncompleteListing.
 
     asked: The version-id of the DELETE, or ''.
     """

@@ -233,13 +233,13 @@ class S3ObjectVersions:
                 return
             linked = self._versions.link(environ, path, before, timestamp, keeps=False)
             if not linked.is_success:
-                raise Refused(unavailable("The version before could not be made current."))
+                raise Refused(unavailable("The previous version could not be made current."))
             if linked.status == HTTPStatus.CREATED and self._versions.stored(environ, path, before.at) is not None:
                 return
             if linked.status == HTTPStatus.CREATED:
                 gone.add(before.at)
             gone.discard(None)  # From here on, an unversioned object under this name is a new write.
-        raise Refused(unavailable("Others are changing the object at the same time."))
+        raise Refused(unavailable("Other requests are changing the object concurrently."))
 
     def _remove_link(self, environ: Environ, timestamp: Timestamp) -> None:
         response = call(self._app, internal(environ, "DELETE", environ["PATH_INFO"], x_timestamp=timestamp.internal))

@@ -99,7 +99,7 @@ def test_without_a_host_there_is_no_sender():
 def test_a_host_without_an_address_is_said_and_no_reason_to_stay_down(caplog):
     settings, _ = ProxyLoggingSettings.from_pairs({"log_statsd_host": "x" * 64})
     assert sender_of(settings) is None
-    assert "no metrics are sent until the next start" in caplog.text
+    assert "no StatsD metrics are sent until the next restart" in caplog.text
 
 
 @pytest.mark.parametrize(

@@ -123,7 +123,7 @@ def test_what_cannot_be_looked_up_is_an_error(node, caplog):
     os.rmdir(node / "devices" / "sdb2")
     os.rmdir(node / "devices")
     assert send(make(node), path="/recon/devices").status == 500
-    assert "recon cannot tell" in caplog.text
+    assert "cannot produce the recon report" in caplog.text
 
 
 @pytest.mark.parametrize("path", ["/recont", "/", "/sdb1/1/AUTH_a", "/v1/recon/version"])

@@ -265,11 +265,11 @@ def test_what_is_remembered_of_tokens_is_bounded():
     world = World()
     for _ in range(20):
         world.status(world.token(**{"X-Auth-New-Token": "true"}))
-    assert len(world.auth._known) == 20
+    assert len(world.auth._token_cache) == 20
     keys_ = TokenKeys([bytes(range(32))], 86400)
     for _ in range(5000):
         world.auth._remember(os.urandom(8).hex(), keys_)
-    assert len(world.auth._known) <= 4096
+    assert len(world.auth._token_cache) <= 4096
 
 
 def test_long_group_lists_are_deflated():
@@ -327,7 +327,7 @@ def test_wrong_keys_slow_the_address_down_but_no_other():
     assert world.login().status == 200 and len(world.slept) == count
 
 
-@pytest.mark.parametrize("function", [Tempauth._is_right, Tempauth._groups])
+@pytest.mark.parametrize("function", [Tempauth._verify_key, Tempauth._groups])
 def test_cve_2014_0006_secrets_are_compared_in_constant_time(function):
     source = inspect.getsource(function)
     assert "hmac.compare_digest(" in source and "==" not in source

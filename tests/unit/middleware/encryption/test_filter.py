@@ -237,7 +237,7 @@ def test_more_tags_than_fit_into_a_header_are_refused(client):
     client.put(f"{CONTAINER}/tags", body=b"x")
     tags = ", ".join(f'"{index:032x}"' for index in range(200))
     answer = client.get(f"{CONTAINER}/tags", {"If-Match": tags})
-    assert (answer.status, b"name fewer" in answer.body) == (400, True)
+    assert (answer.status, b"Send fewer" in answer.body) == (400, True)
 
 
 def test_what_was_stored_plain_stays_readable(client, bare):
@@ -273,7 +273,7 @@ def test_after_a_rotation_old_and_new_objects_are_read(client, bare):
     "secrets, active, why",
     [
         ({"2026": NEW_SECRET}, "2026", "the root secret without an id is not configured"),
-        ({None: NEW_SECRET}, None, "its root secret is not what it was"),
+        ({None: NEW_SECRET}, None, "the root secret has changed"),
     ],
     ids=["missing", "another under the same id"],
 )

@@ -98,5 +98,5 @@ def test_a_wrong_file_of_secrets_is_told(tmp_path, text, options, said):
 
 
 def test_a_file_of_secrets_that_is_not_there_is_told(tmp_path):
-    with pytest.raises(ConfigError, match="a file that can be read"):
+    with pytest.raises(ConfigError, match="a readable file"):
         keyring(keymaster_config_path=str(tmp_path / "none"))

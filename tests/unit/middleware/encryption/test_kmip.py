@@ -74,7 +74,7 @@ def test_a_user_is_named_where_the_key_manager_wants_one(kmip, options):
         ({"key_id": "gone"}, "key 'gone': refused: 'Could not locate object'"),
         ({"key_id": "short"}, "a key of 32 bytes or more; 'short' has 7"),
         ({"key_id": ""}, "expected key_id, or an active_root_secret_id"),
-        ({"active_root_secret_id": "x"}, "one of the ids that key_id_<id> has: none"),
+        ({"active_root_secret_id": "x"}, "one of the key_id_<id> options (configured: none)"),
         ({"certfile": "/nowhere"}, "/nowhere"),
         ({"host": "localhost"}, "certificate is not trusted"),
     ],
@@ -116,7 +116,7 @@ def test_what_is_no_raw_symmetric_key_is_refused(kmip, options, kind, key_format
 )
 def test_an_answer_that_is_none_is_an_error(kmip, options, answer):
     kmip.answer = answer
-    with pytest.raises(ConfigError, match="a key that can be had") as error:
+    with pytest.raises(ConfigError, match="a key that can be fetched") as error:
         keyring(options)
     assert "planted" not in str(error.value)
 

@@ -73,10 +73,10 @@ def test_a_catalog_without_it_is_told(barbican, options, catalog):
 @pytest.mark.parametrize(
     "change, said",
     [
-        ({"key_id": "0" * 8}, "there is no such secret"),
-        ({"key_id": "../../admin"}, "expected the UUID at the end of its reference"),
+        ({"key_id": "0" * 8}, "404 (no such secret)"),
+        ({"key_id": "../../admin"}, "use the UUID at the end of the secret's reference"),
         ({"key_id": SHORT}, "a key of 32 bytes or more"),
-        ({"password": "planted-wrong"}, "our user or password is wrong"),
+        ({"password": "planted-wrong"}, "the user or password is wrong"),
         ({"auth_endpoint": "http://user:planted@127.0.0.1"}, "a user name or password may not stand in it"),
         ({"auth_endpoint": ""}, "key_id"),
         ({"cafile": "/nowhere"}, "/nowhere"),

@@ -287,7 +287,7 @@ def test_nobody_becomes_somebody_by_writing_the_cache(forgery):
         if forgery == "copied":
             shared.set(own_key, shared.get(key), 100)
         elif forgery == "other key":
-            shared.set(own_key, stranger.filter._cache._sealed(own_key.rpartition("/")[2], w.whose(admin), 2e9), 100)
+            shared.set(own_key, stranger.filter._cache._encrypt(own_key.rpartition("/")[2], w.whose(admin), 2e9), 100)
         else:
             shared.set(own_key, forgery, 100)
         assert w.whose(mine, worker=w.worker(), **{keys.CACHE: shared}).user_name == "mallory"
@@ -324,14 +324,14 @@ def test_a_refused_password_is_said_once_and_not_tried_again_at_once(caplog):
         w.keystone.password = SERVICE_PASSWORD
         w.clock.advance(11)
         assert w.whose(w.keystone.issue())
-        assert "answers again" in caplog.text
+        assert "available again" in caplog.text
 
 
 def test_a_service_user_without_the_role_is_named_in_the_log(caplog):
     with world() as w:
         w.keystone.service_roles = ("Member",)
         assert w.ask(w.keystone.issue()).status == 503
-    assert "it needs a role for that" in caplog.text
+    assert "give it a role such as service" in caplog.text
 
 
 # Keystone away

@@ -336,7 +336,7 @@ def test_an_answer_that_the_directory_cuts_off_is_none(base, caplog):
         w.directory.entries[f"cn=test,ou=more,{GROUPS}"] = {"cn": ["test"], "member": [person("ann")]}
         w.directory.entries_max = 1
         assert w.login().status == 503
-    assert f"cut a search below {base!r} off after 1 entries" in caplog.text
+    assert f"truncated a search below {base!r} after 1 entries" in caplog.text
 
 
 # The directory away
@@ -354,7 +354,7 @@ def test_while_the_directory_is_away_known_users_go_on_and_others_are_told_to_co
         assert w.status(token) == 503
         w.directory.result = None
         assert w.status(token) == 200
-    assert "users cannot be looked up" in caplog.text
+    assert "cannot look up users" in caplog.text
 
 
 def test_nobody_listening_is_503():
@@ -413,7 +413,7 @@ def test_who_answers_in_another_language_is_no_directory(said):
 def test_a_wrong_bind_password_is_the_operators_and_said_so(caplog):
     with world(bind_password="changed-planted") as w:
         assert w.login().status == 503
-    assert f"refuses bind_dn '{SERVICE}'" in caplog.text and "changed-planted" not in caplog.text
+    assert f"rejected bind_dn '{SERVICE}'" in caplog.text and "changed-planted" not in caplog.text
 
 
 # TLS
