@@ -128,7 +128,7 @@ class DecryptingBody:
 
 
 class _DecryptingSink:
-    """A Sink that decrypts the bytes and passes them to the client's sink."""
+    """A BodySink that decrypts the bytes and passes them to the client's sink."""
 
     __slots__ = ("_sink", "_transform", "_buffer")
 
@@ -153,7 +153,7 @@ class _DecryptingSink:
     def splice(self, pipe_fd: int, count: int) -> None:
         buffer = self._get_buffer()
         while count:
-            # All `count` bytes are already in the pipe (see Sink), so this never blocks.
+            # All `count` bytes are already in the pipe (see BodySink), so this never blocks.
             received = os.readv(pipe_fd, [buffer[: min(count, len(buffer))]])
             if not received:
                 raise EOFError(f"the pipe ends {count} bytes early")
