@@ -1,9 +1,12 @@
-"""gatekeeper: the cluster's own headers and names stop here, in both directions.
+"""The gatekeeper filter, which stops internal headers and reserved names in both directions.
 
-A client may neither set nor see system metadata and what servers tell each other: a forged X-Container-Host would make
-an object server send its rows wherever the client likes (CVE-2026-50221). A client's
-X-Timestamp is moved aside, to where container sync looks for it. Names that hold NUL are the system's (A5.14). An
-encrypted object that nobody inside has decrypted is refused, not shown as it is stored.
+A client can neither set nor see system metadata or the headers that servers exchange. For example, a forged
+X-Container-Host would make an object server send its container updates to a host of the client's choice
+(CVE-2026-50221).
+
+A client's X-Timestamp is moved to a backend header, where container_sync reads it. Names that contain NUL are reserved
+for the system. An encrypted object that no inner filter has decrypted is refused instead of being returned as
+ciphertext.
 """
 
 from __future__ import annotations
@@ -30,9 +33,9 @@ _PRIVATE = re.compile(
     r"|x-container-(?:host|device|partition|root-db-state)\Z"
     r"|x-delete-at-(?:host|device|partition|container)\Z"
 )
-_SEALED = frozenset({"X-Object-Sysmeta-Crypto-Body-Meta", "X-Object-Transient-Sysmeta-Crypto-Meta"})
-"""Headers of encrypted objects, as the proxy writes them. The filter that decrypts leaves none of them."""
-_NO_DECRYPTION = "This object is encrypted, and this proxy has no filter that decrypts it."
+_ENCRYPTION_HEADERS = frozenset({"X-Object-Sysmeta-Crypto-Body-Meta", "X-Object-Transient-Sysmeta-Crypto-Meta"})
+"""The headers of encrypted objects, as the proxy spells them. The encryption filter removes all of them."""
+_NO_DECRYPTION = "This object is encrypted, but this proxy is not configured to decrypt it."
 _log = logging.getLogger("objstore.gatekeeper")
 _ALLOW_RESERVED = "HTTP_X_ALLOW_RESERVED_NAMES"
 _BACKEND_ALLOW_RESERVED = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
@@ -41,19 +44,22 @@ _BACKEND_ALLOW_RESERVED = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
 @dataclass(frozen=True)
 class GatekeeperSettings(Settings):
     shunt_inbound_x_timestamp: bool = setting(
-        "true", boolean, "Move a client's X-Timestamp aside, so that it cannot date its own writes."
+        "true",
+        boolean,
+        "Move a client's X-Timestamp to a backend header, so that clients cannot choose the timestamps of their "
+        "writes.",
     )
     allow_reserved_names_header: bool = setting(
         "false",
         boolean,
-        "Let clients reach reserved names with X-Allow-Reserved-Names: only for operators' own tools.",
+        "Let clients access reserved names with X-Allow-Reserved-Names. Enable this only for operator tools.",
         advanced=True,
     )
 
 
 @lru_cache(maxsize=4096)
 def is_private(name: str) -> bool:
-    """Whether a header, in any case, is the cluster's own."""
+    """Returns whether a header is internal to the cluster. The name may be in any case."""
     return _PRIVATE.match(name.lower()) is not None
 
 
@@ -83,7 +89,7 @@ class Gatekeeper:
 
         def start_clean(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             for name, _ in headers:
-                if name in _SEALED:
+                if name in _ENCRYPTION_HEADERS:
                     refused.extend(page(HTTPStatus.NOT_IMPLEMENTED, _NO_DECRYPTION)(environ, start_response))
                     return None
             return start_response(status, [pair for pair in headers if not is_private(pair[0])], *exc_info)
@@ -94,7 +100,9 @@ class Gatekeeper:
         close = getattr(body, "close", None)
         if close is not None:
             close()
-        _log.error("path=%r: encrypted, and the pipeline has no filter `encryption`", environ["PATH_INFO"])
+        _log.error(
+            "path=%r: the object is encrypted, but the pipeline has no `encryption` filter", environ["PATH_INFO"]
+        )
         return () if environ["REQUEST_METHOD"] == "HEAD" else refused
 
 

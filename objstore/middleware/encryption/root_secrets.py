@@ -1,11 +1,12 @@
-"""Root secrets as an operator writes them: base64 of 32 bytes or more, one without an id and any number with one.
+"""The configuration of root secrets. Each secret is the base64 encoding of at least 32 bytes.
 
     encryption_root_secret = …
     encryption_root_secret_2026 = …
     active_root_secret_id = 2026
 
-They may stand in a file of their own (keymaster_config_path), which must not be readable by everybody. Problems are
-reported without a value. See doc/formats/encryption.md.
+One secret may have no id, and any number may have an id. The secrets can be kept in a separate file
+(keymaster_config_path), which must not be world-readable. Error messages never include a secret. See
+doc/formats/encryption.md.
 """
 
 from __future__ import annotations
@@ -30,20 +31,21 @@ _GROUP_WRITES_OR_OTHERS = stat.S_IWGRP | stat.S_IRWXO
 
 @dataclass(frozen=True)
 class RootSecretSettings(Settings):
-    """The settings of every keymaster."""
+    """The settings that all keymasters share."""
 
     active_root_secret_id: str = setting(
-        "", text, "The id of the secret that new objects are encrypted under; empty: the one without an id."
+        "", text, "The id of the root secret that encrypts new objects. If empty, the secret without an id is used."
     )
     keymaster_config_path: str = setting(
         "",
         text,
-        "A file that has this filter's settings, in a section of the filter's name, so that this file holds no secret.",
+        "A separate file with this filter's settings, in a section named after the filter. Use it to keep secrets out "
+        "of this file.",
     )
     meta_version_to_write: str = setting(
         WRITTEN_VERSION,
         choice(*VERSIONS),
-        "Version of the key ids in objects; only newer versions of Swift read 3.",
+        "The key id version to store in objects. Only newer Swift releases can read version 3.",
         advanced=True,
     )
 
@@ -54,8 +56,10 @@ S = TypeVar("S", bound=RootSecretSettings)
 def keymaster_settings(
     settings_class: type[S], section: str, global_conf: Mapping[str, str], local_conf: Mapping[str, str]
 ) -> tuple[S, str]:
-    """A keymaster's settings, of the filter's section or of [section] of the file it names, and that file. Raises
-    ConfigError."""
+    """Returns a keymaster's settings and the name of the file that they came from. Raises ConfigError.
+
+    The settings come from the filter's own section, or from [section] of the file that keymaster_config_path names.
+    """
     settings = settings_for(settings_class, global_conf, local_conf)
     path = settings.keymaster_config_path
     file = global_conf.get("__file__") or "configuration"
@@ -64,7 +68,8 @@ def keymaster_settings(
     others = sorted(set(local_conf) - PASTE_KEYS - {_PATH_KEY})
     if others:
         raise ConfigError(
-            ConfigProblem(file, "", key, local_conf[key], f"it in {path}, because {_PATH_KEY} is set") for key in others
+            ConfigProblem(file, "", key, local_conf[key], f"this option in {path}, because {_PATH_KEY} is set")
+            for key in others
         )
     _check_mode(Path(path))
     ini = read_ini(Path(path))
@@ -77,13 +82,11 @@ def keymaster_settings(
 
 
 def _check_mode(path: Path) -> None:
-    """Raises ConfigError: whoever reads this file reads every object."""
+    """Raises ConfigError if the file's permissions are too open. Any user who can read it can decrypt every object."""
     try:
         mode = path.stat().st_mode
     except OSError as error:
-        raise ConfigError(
-            [ConfigProblem(str(path), "", "", "", f"a file that can be read: {error.strerror}")]
-        ) from None
+        raise ConfigError([ConfigProblem(str(path), "", "", "", f"a readable file: {error.strerror}")]) from None
     if mode & _GROUP_WRITES_OR_OTHERS:
         shown = oct(stat.S_IMODE(mode))[2:]
         hint = f"chmod 640 {path}"
@@ -92,7 +95,7 @@ def _check_mode(path: Path) -> None:
 
 
 def secret_ids(values: Mapping[str, str], prefix: str) -> dict[str | None, str]:
-    """By id: `prefix` has none, `prefix_2026` has the id 2026. Keys without a value do not count."""
+    """Returns the values by secret id: None for `prefix`, and 2026 for `prefix_2026`. Empty options are skipped."""
     found: dict[str | None, str] = {}
     for key, value in values.items():
         if key == prefix and value:
@@ -103,22 +106,26 @@ def secret_ids(values: Mapping[str, str], prefix: str) -> dict[str | None, str]:
 
 
 def decoded(file: str, section: str, key: str, text: str) -> bytes:
-    """A root secret. Raises ConfigError, without the value."""
+    """Decodes a root secret. Raises ConfigError, which does not include the value."""
     try:
         secret = b64decode(text.strip(), validate=True)
     except ValueError:
         secret = b""
     if len(secret) < SECRET_BYTES_MIN:
-        hint = "make one with: openssl rand -base64 32"
+        hint = "generate one with: openssl rand -base64 32"
         expected = f"base64 of {SECRET_BYTES_MIN} bytes or more"
         raise ConfigError([ConfigProblem(file, section, key, "***", expected, hint)])
     return secret
 
 
 def check_active(file: str, section: str, key: str, known: Mapping[str | None, object], active_id: str | None) -> None:
-    """Raises ConfigError unless one of the secrets is there to write with."""
+    """Raises ConfigError unless the active secret is among the `known` secrets."""
     if active_id in known:
         return
     ids = ", ".join(sorted(repr(item) for item in known if item is not None)) or "none"
-    expected = f"one of the ids that {key}_<id> has: {ids}" if active_id else f"{key}, or an active_root_secret_id"
+    expected = (
+        f"the id of one of the {key}_<id> options (configured: {ids})"
+        if active_id
+        else f"{key}, or an active_root_secret_id"
+    )
     raise ConfigError([ConfigProblem(file, section, "active_root_secret_id", active_id or "", expected)])

@@ -1,4 +1,4 @@
-"""The options of [filter:keystoneauth]: prefixes of accounts, and which roles may do what under each."""
+"""The options of [filter:keystoneauth]: the reseller prefixes, and the roles that grant access under each."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ _NO_PREFIX = "''"
 
 @dataclass(frozen=True, slots=True)
 class PrefixRoles:
-    """Roles that count under one reseller prefix, in lower case. service: empty: no X-Service-Token is asked for."""
+    """The lower-case roles that apply under one reseller prefix. If `service` is empty, no X-Service-Token is
+    needed."""
 
     operator: frozenset[str]
     service: frozenset[str]
@@ -25,44 +26,48 @@ class PrefixRoles:
 
 @dataclass(frozen=True)
 class KeystoneauthSettings(Settings):
-    """operator_roles, service_roles and project_reader_roles may be given for one prefix alone:
-    SERVICE_service_roles = service; for the empty prefix two single quotes stand before the name."""
+    """operator_roles, service_roles and project_reader_roles can be set for a single prefix, as in
+    SERVICE_service_roles = service. For the empty prefix, put two single quotes before the option name."""
 
     reseller_prefix: tuple[str, ...] = setting(
-        "AUTH", reseller_prefixes, "Accounts are one of these, an underscore and the id of a Keystone project."
+        "AUTH",
+        reseller_prefixes,
+        "Account prefixes. An account name is a prefix, an underscore and a Keystone project id.",
     )
     operator_roles: tuple[str, ...] = setting(
-        "admin, swiftoperator", names, "Who has one of these roles on a project may do everything in its account."
+        "admin, swiftoperator", names, "Project roles that grant full access to the project's account."
     )
     service_roles: tuple[str, ...] = setting(
-        "", names, "If there are any, operators also need an X-Service-Token with one of these roles."
+        "", names, "If set, operators also need an X-Service-Token with one of these roles."
     )
     project_reader_roles: tuple[str, ...] = setting(
-        "", names, "Who has one of these roles on a project may read everything in its account."
+        "", names, "Project roles that grant read access to the project's whole account."
     )
     reseller_admin_role: str = setting(
-        "ResellerAdmin", text, "Who has this role on any project may do everything, and make and delete accounts."
+        "ResellerAdmin",
+        text,
+        "The role, on any project, that grants full access to all accounts, including creating and deleting them.",
     )
     system_reader_roles: tuple[str, ...] = setting(
         "",
         names,
-        "Who has one of these roles on anything may read every account: a name that is used for nothing else.",
+        "Roles, in any scope, that grant read access to all accounts. Choose names that are used for nothing else.",
     )
-    default_domain_id: str = setting("default", text, "The domain in which names may stand in ACLs.")
+    default_domain_id: str = setting("default", text, "The domain in which ACLs may use names instead of ids.")
     allow_names_in_acls: bool = setting(
         "true",
         boolean,
-        "Names of projects and users count in ACLs, when project, user and account are all in the default domain. "
-        "No is better wherever no old ACLs need it: names can be given to others.",
+        "Accept project and user names in ACLs if the project, the user and the account are all in the default "
+        "domain. Disable this unless old ACLs need it, because names can be reassigned.",
     )
     is_admin: bool = setting(
         "false",
         boolean,
-        "Deprecated: a user who has the name of the project, and any role on it, is an operator.",
+        "Deprecated. Treat a user as an operator if they have the project's name and any role on it.",
         advanced=True,
     )
     allow_overrides: bool = setting(
-        "true", boolean, "Let filters before this one authorize a request (temporary URLs).", advanced=True
+        "true", boolean, "Allow earlier filters, such as tempurl, to authorize a request.", advanced=True
     )
 
     @classmethod
@@ -75,14 +80,14 @@ class KeystoneauthSettings(Settings):
         settings = dataclasses.replace(settings, extra={**settings.extra, **own})
         known = {_key(prefix, option) for prefix in settings.reseller_prefix for option in _PER_PREFIX}
         problems += [
-            Problem(key, value, "roles of a prefix that stands in reseller_prefix")
+            Problem(key, value, "an option for a prefix that is listed in reseller_prefix")
             for key, value in own.items()
             if key not in known
         ]
         return settings, problems
 
     def roles(self, prefix: str) -> PrefixRoles:
-        """prefix: one of reseller_prefix."""
+        """Returns the roles for a prefix, which must be listed in reseller_prefix."""
         return PrefixRoles(*(self._roles(prefix, option) for option in _PER_PREFIX))
 
     def _roles(self, prefix: str, option: str) -> frozenset[str]:

@@ -1,7 +1,7 @@
-"""Options that Keystone's own filter has, or had, and that mean nothing here. A section with them works all the same.
+"""Current and former options of keystonemiddleware that are accepted here but have no effect.
 
 Source: `oslo-config-generator --namespace keystonemiddleware.auth_token` of keystonemiddleware 14, and for the former
-ones docs.openstack.org/liberty/config-reference/content/networking-options-auth_token.html.
+options docs.openstack.org/liberty/config-reference/content/networking-options-auth_token.html.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from objstore.config.settings import unused
 from objstore.middleware.keystone.user_settings import KeystoneUserSettings
 
-_CACHE = "answers are cached, always encrypted, where the filter cache of this pipeline says"
-_ASKED = "auth_url is asked, whatever the catalog says"
-_ONE_FILE = "all options stand in this section"
-_BOUND = "tokens are not bound to anything"
-_SIGNED = "Keystone is asked about every token, and no signature is checked here"
+_CACHE = "validation results are always encrypted and stored by the pipeline's cache filter"
+_NO_CATALOG = "auth_url is always used, regardless of the catalog"
+_ONE_FILE = "all options are read from this section"
+_BOUND = "token binding is not supported"
+_SIGNED = "Keystone validates every token, so no signatures are verified locally"
 
 
 @dataclass(frozen=True)
@@ -40,10 +40,10 @@ class UnusedAuthtokenSettings(KeystoneUserSettings):
     memcache_sasl_enabled: str = unused(_CACHE)
     memcache_username: str = unused(_CACHE)
     memcache_password: str = unused(_CACHE)
-    region_name: str = unused(_ASKED)
-    interface: str = unused(_ASKED)
+    region_name: str = unused(_NO_CATALOG)
+    interface: str = unused(_NO_CATALOG)
     service_type: str = unused("tokens with access rules are refused")
-    include_service_catalog: str = unused("nobody here needs the catalog", "false")
+    include_service_catalog: str = unused("the service catalog is not used", "false")
     auth_section: str = unused(_ONE_FILE)
     oslo_config_project: str = unused(_ONE_FILE)
     oslo_config_file: str = unused(_ONE_FILE)
@@ -52,12 +52,12 @@ class UnusedAuthtokenSettings(KeystoneUserSettings):
     hash_algorithms: str = unused(_SIGNED)
     check_revocations_for_cached: str = unused(_SIGNED)
     revocation_cache_time: str = unused(_SIGNED)
-    identity_uri: str = unused("it is auth_url that counts")
-    auth_host: str = unused("it is auth_url that counts")
-    auth_port: str = unused("it is auth_url that counts")
-    auth_protocol: str = unused("it is auth_url that counts")
-    auth_admin_prefix: str = unused("it is auth_url that counts")
-    admin_user: str = unused("it is username that counts")
-    admin_password: str = unused("it is password that counts")
-    admin_tenant_name: str = unused("it is project_name that counts")
-    admin_token: str = unused("our own token is got with username and password")
+    identity_uri: str = unused("use auth_url instead")
+    auth_host: str = unused("use auth_url instead")
+    auth_port: str = unused("use auth_url instead")
+    auth_protocol: str = unused("use auth_url instead")
+    auth_admin_prefix: str = unused("use auth_url instead")
+    admin_user: str = unused("use username instead")
+    admin_password: str = unused("use password instead")
+    admin_tenant_name: str = unused("use project_name instead")
+    admin_token: str = unused("the service token is obtained with username and password")

@@ -1,6 +1,6 @@
-"""The options by which a filter says who it is to Keystone: a user with a password, and the project it asks for.
+"""The options with which a filter authenticates to Keystone: a user, its password and the scope of its token.
 
-Names are those of keystoneauth's password plugin (docs.openstack.org/keystoneauth/latest/plugin-options.html).
+The names are those of keystoneauth's password plugin (docs.openstack.org/keystoneauth/latest/plugin-options.html).
 """
 
 from __future__ import annotations
@@ -10,42 +10,54 @@ from dataclasses import dataclass
 from objstore.config.settings import Kind, Settings, choice, setting, text
 from objstore.middleware.keystone.tokens import Credentials
 
-_scope = Kind(choice("", "all").parse, "all, or nothing")
+_scope = Kind(choice("", "all").parse, "all, or an empty value")
 
 
 @dataclass(frozen=True)
 class KeystoneUserSettings(Settings):
-    """Base of the settings of filters that need a token of their own."""
+    """The base class for the settings of filters that need their own Keystone token."""
 
     username: str = setting(
         "",
         text,
-        "Our own user in Keystone: with the role service or admin to check tokens, or one that reads secrets for keys.",
+        "The service user in Keystone. It needs the role service or admin to validate tokens, or read access to the "
+        "secrets to fetch keys.",
     )
-    user_id: str = setting("", text, "The id of our user, instead of username and its domain.", advanced=True)
-    user_domain_id: str = setting("", text, "The id of our user's domain; default where user_domain_name is empty too.")
-    user_domain_name: str = setting("", text, "The name of our user's domain, instead of its id.", advanced=True)
-    password: str = setting("", text, "The password of our user.")
-    project_name: str = setting("", text, "The project that our own token is for, such as service.")
+    user_id: str = setting("", text, "The id of the service user, instead of username and its domain.", advanced=True)
+    user_domain_id: str = setting(
+        "", text, "The id of the service user's domain. If user_domain_name is also empty, the default domain is used."
+    )
+    user_domain_name: str = setting(
+        "", text, "The name of the service user's domain, instead of its id.", advanced=True
+    )
+    password: str = setting("", text, "The password of the service user.")
+    project_name: str = setting("", text, "The project to which the service user's token is scoped, such as service.")
     project_id: str = setting("", text, "The id of that project, instead of its name and domain.", advanced=True)
     project_domain_id: str = setting(
-        "", text, "The id of that project's domain; default where project_domain_name is empty too."
+        "", text, "The id of that project's domain. If project_domain_name is also empty, the default domain is used."
     )
     project_domain_name: str = setting("", text, "The name of that project's domain, instead of its id.", advanced=True)
 
     default_domain_id: str = setting(
-        "", text, "The id of the domain of our user and its project, where they name none.", advanced=True
+        "", text, "The id of the default domain for the service user and its project.", advanced=True
     )
     default_domain_name: str = setting("", text, "The name of that domain, instead of its id.", advanced=True)
-    user_name: str = setting("", text, "Another name of username.", advanced=True)
+    user_name: str = setting("", text, "An alias of username.", advanced=True)
     tenant_id: str = setting("", text, "The former name of project_id.", advanced=True)
     tenant_name: str = setting("", text, "The former name of project_name.", advanced=True)
     system_scope: str = setting(
-        "", _scope, "all: our own token is for the whole system, not for a project.", advanced=True
+        "",
+        _scope,
+        "Set to all to scope the service user's token to the whole system instead of a project.",
+        advanced=True,
     )
-    domain_id: str = setting("", text, "The domain that our own token is for, instead of a project.", advanced=True)
+    domain_id: str = setting(
+        "", text, "The domain to which the service user's token is scoped, instead of a project.", advanced=True
+    )
     domain_name: str = setting("", text, "The name of that domain, instead of its id.", advanced=True)
-    trust_id: str = setting("", text, "The trust that our own token is for, instead of a project.", advanced=True)
+    trust_id: str = setting(
+        "", text, "The trust to which the service user's token is scoped, instead of a project.", advanced=True
+    )
 
     @property
     def credentials(self) -> Credentials:
@@ -68,7 +80,7 @@ class KeystoneUserSettings(Settings):
         )
 
     def _domain(self, id_: str, name: str) -> tuple[str, str]:
-        """The id and the name of a domain, as far as they are given; it is the one called default where neither is."""
+        """Returns (id, name) of a domain as given, or of the default domain if both are empty."""
         if id_ or name:
             return id_, name
         return self.default_domain_id or ("" if self.default_domain_name else "default"), self.default_domain_name
