@@ -63,12 +63,12 @@ def _clean_entry(entry: str, for_writing: bool) -> str:
     negation = "-" if value.startswith("-") else ""
     host = value.removeprefix("-").strip()
     if _NO_HOST.search(host):
-        raise BadRequest(f"{value!r} is no host or domain in ACL: {entry!r}; entries are separated by commas")
+        raise BadRequest(f"{value!r} is not a host or domain in ACL: {entry!r}; entries are separated by commas")
     if host.startswith("*") and host != "*":
         host = host[1:]
         if host.startswith(("*", "-")):
             # One character less would make everybody, or nobody, of what is no host.
-            raise BadRequest(f"{value!r} is no host or domain in ACL: {entry!r}")
+            raise BadRequest(f"{value!r} is not a host or domain in ACL: {entry!r}")
     if not host or host == ".":
         raise BadRequest(f"No host/domain value after referrer designation in ACL: {entry!r}")
     return f"{REFERRER}{negation}{host}"

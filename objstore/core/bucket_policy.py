@@ -188,15 +188,15 @@ def _read(text: str, bucket: str | None) -> Policy:
     except json.JSONDecodeError as error:
         raise BadRequest(f"Policies must be valid JSON: {_syntax_problem(error)}") from None
     except (ValueError, RecursionError):
-        raise BadRequest("Policies must be valid JSON and the first byte must be '{'") from None
+        raise BadRequest("A policy must be a JSON object.") from None
     if not isinstance(content, dict):
-        raise BadRequest("Policies must be valid JSON and the first byte must be '{'")
+        raise BadRequest("A policy must be a JSON object.")
     _check_names(content, _ELEMENTS)
     version = content.get("Version", _VERSIONS[0])
     if version not in _VERSIONS:
-        raise BadRequest(f"The policy must contain a valid version string: {' or '.join(_VERSIONS)}")
+        raise BadRequest(f"The policy's Version must be {' or '.join(_VERSIONS)}")
     if version != _VERSIONS[1] and "${" in text:
-        raise BadRequest(f"Policy variables need Version {_VERSIONS[1]}")
+        raise BadRequest(f"Policy variables require Version {_VERSIONS[1]}")
     statements = content.get("Statement")
     found: list[Any] = statements if isinstance(statements, list) else [statements]
     if not found or not all(isinstance(each, dict) for each in found):
@@ -256,7 +256,7 @@ def _once(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     """An element that is there twice would mean one thing here and another to who wrote the policy."""
     found = dict(pairs)
     if len(found) != len(pairs):
-        raise BadRequest("An element of the policy is there twice.")
+        raise BadRequest("An element of the policy is given more than once.")
     return found
 
 
@@ -274,7 +274,7 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
         raise BadRequest(f"Invalid effect: {str(effect)[:64]}")
     is_for_others = bucket is not None and _is_inverted(content, "Principal")
     if is_for_others and effect == "Allow":
-        raise BadRequest("Allow with NotPrincipal is not allowed: it would let anonymous clients in.")
+        raise BadRequest("Allow with NotPrincipal is not allowed: it would grant access to anonymous clients.")
     actions = _choice(content, "Action")
     resources = _choice(content, "Resource")
     principals, unmatched = _principals(
@@ -297,7 +297,7 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
 def _is_inverted(content: Mapping[str, Any], name: str) -> bool:
     """Whether Not… stands in place of an element. Raises BadRequest unless there is exactly one of the two."""
     if (name in content) == (f"Not{name}" in content):
-        raise BadRequest(f"A statement has either {name} or Not{name}")
+        raise BadRequest(f"A statement must have either {name} or Not{name}, but not both.")
     return name not in content
 
 
@@ -384,7 +384,7 @@ def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
         if any(matches(pattern, name.lower()) for name in usable):
             continue
         if any(matches(pattern, name.lower()) for name in known):
-            raise BadRequest(f"Action does not apply to any resource(s) in statement: {pattern[:64]}")
+            raise BadRequest(f"This action applies to none of the statement's resources: {pattern[:64]}")
         raise BadRequest(f"Policy has invalid action: {pattern[:64]}")
 
 

@@ -42,10 +42,10 @@ class CorsRule:
         nothing."""
         origins, methods, headers, exposed = (tuple(lists.get(name, ())) for name in _LISTS)
         if not origins or not methods:
-            raise BadRequest("A rule has an AllowedOrigin and an AllowedMethod.")
+            raise BadRequest("Every CORS rule must have an AllowedOrigin and an AllowedMethod.")
         for method in methods:
             if method not in METHODS:
-                raise BadRequest(f"Found unsupported HTTP method in CORS config. Unsupported method is {method[:32]}")
+                raise BadRequest(f"AllowedMethod {method[:32]!r} is not one of {', '.join(METHODS)}.")
         for text, is_good, name in (
             *((origin, _IS_ORIGIN, "AllowedOrigin") for origin in origins),
             *((header, _IS_NAME, "AllowedHeader") for header in headers),
@@ -53,12 +53,13 @@ class CorsRule:
         ):
             if not is_good(text) or text.count("*") > (name != "ExposeHeader"):
                 raise BadRequest(
-                    f"{name} {text[:64]!r} cannot be: one '*' at the most, and nothing but plain characters."
+                    f"{name} {text[:64]!r} is not valid. It must not be empty or contain special characters. "
+                    "AllowedOrigin and AllowedHeader can contain one '*', and ExposeHeader none."
                 )
         if max_age is not None and not (max_age.isascii() and max_age.isdigit() and len(max_age) < 10):
             raise BadRequest("MaxAgeSeconds must be a whole number.")
         if id is not None and len(id) > 255:
-            raise BadRequest("The ID of a rule may have 255 characters.")
+            raise BadRequest("The ID of a rule can have at most 255 characters.")
         return cls(origins, methods, headers, exposed, None if max_age is None else int(max_age), id)
 
     def fits(self, origin: str, method: str, headers: Sequence[str] = ()) -> bool:

@@ -139,13 +139,13 @@ def _condition(name: str, key: str, values: object) -> Condition:
     for value in texts:
         text = str(value).lower() if isinstance(value, bool) else str(value)
         if not isinstance(value, str | int | float):
-            raise BadRequest(f"Condition {key[:64]} takes strings.")
+            raise BadRequest(f"Condition {key[:64]} requires string values.")
         if known == COPY_SOURCE:
             text = text.removeprefix("/")  # A source may be written with or without it; requests have it without.
         try:
             wanted.append(operator.read(text))
         except ValueError:
-            raise BadRequest(f"{text[:64]!r} cannot be a value of {name[:64]}.") from None
+            raise BadRequest(f"{text[:64]!r} is not a valid value for {name[:64]}.") from None
         if operator.takes_variables:
             check_variables(text)
     return Condition(operator, known, tuple(wanted), quantifier, may_be_absent)
@@ -162,7 +162,7 @@ def check_variables(text: str) -> None:
     """Raises BadRequest for one that no request ever has."""
     for name in variables(text):
         if name not in JUDGED:
-            raise BadRequest(f"The policy variable {name[:64]!r} is not known here.")
+            raise BadRequest(f"The policy variable {name[:64]!r} is not supported.")
 
 
 # Operators

@@ -65,7 +65,7 @@ class BodyInterrupted(DomainError):
     """A body breaks off after sent_bytes of it, which are right. Who knows where else it is may go on from there."""
 
     def __init__(self, sent_bytes: int) -> None:
-        super().__init__(f"the body breaks off after {sent_bytes} bytes")
+        super().__init__(f"the body was interrupted after {sent_bytes} bytes")
         self.sent_bytes = sent_bytes
 
 

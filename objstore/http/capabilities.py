@@ -51,7 +51,7 @@ class Capabilities:
 
 def _check(section: str) -> None:
     if section in (ADMIN, DISALLOWED) or "." in section:
-        raise ValueError(f"{section!r} cannot name a section of /info")
+        raise ValueError(f"{section!r} is not a valid name for a section of /info")
 
 
 _registry = Capabilities()

@@ -31,7 +31,7 @@ def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
     try:
         addresses = addresses_of(host, port, timeout_s)
     except TimedOut:
-        raise ConnectFailed(f"{host}: its name was not resolved within {timeout_s:g} s") from None
+        raise ConnectFailed(f"{host}: the name was not resolved within {timeout_s:g} s") from None
     except OSError as error:
         raise ConnectFailed(f"{host}: {error.strerror or error}") from None
     return connect_to_any(addresses, begin, shown((host, port)), deadline)

@@ -183,7 +183,7 @@ class ServerConnection:
                 self._held = b""
             elif self._is_late:
                 if not (self._scanner.is_empty or self._is_ending):
-                    raise HeadError(HTTPStatus.REQUEST_TIMEOUT, "the request head did not come in time")
+                    raise HeadError(HTTPStatus.REQUEST_TIMEOUT, "the request head did not arrive in time")
                 self.close()
                 return None
             elif self._is_drained and self._stream.watch.is_quiet:
@@ -234,7 +234,7 @@ class ServerConnection:
         try:
             self._stream.send(lines.respond(data), limits.client_timeout_s)
         except (LineError, TimedOut) as error:
-            self._server.logger.info("client=%s: %s", self._client[0], error or "takes no answers")
+            self._server.logger.info("client=%s: %s", self._client[0], error or "stopped reading responses")
             self.close()
             return False
         return True
@@ -257,7 +257,7 @@ class ServerConnection:
         seen = plain.peek(LINE_BYTES)
         end = 0 if seen is None else seen.find(b"\n") + 1
         if seen is not None and not end and (len(seen) == LINE_BYTES or not b"PROXY ".startswith(seen[:6])):
-            raise HeadError(HTTPStatus.BAD_REQUEST, "no PROXY line, which this server asks of its load balancer")
+            raise HeadError(HTTPStatus.BAD_REQUEST, "no PROXY line, which this server requires from its load balancer")
         if seen == b"" or (not end and self._is_late):
             self.close()
             return False

@@ -87,15 +87,15 @@ def _tunnel(plain: PlainStream, peer: str, proxy: str, deadline: float) -> None:
         while found is None:
             data = plain.recv(_RECEIVE_BYTES, max(0.0, deadline - monotonic()))
             if not data:
-                raise ConnectFailed(f"{proxy}: the forward proxy closed before it answered")
+                raise ConnectFailed(f"{proxy}: the forward proxy closed the connection without a response")
             found = scanner.feed(data)
         head = parse_response(found[0], "CONNECT")
     except HeadError as error:
-        raise ConnectFailed(f"{proxy}: the forward proxy's answer is not HTTP: {error.reason}") from None
+        raise ConnectFailed(f"{proxy}: the forward proxy's response is not HTTP: {error.reason}") from None
     if not HTTPStatus.OK <= head.status < HTTPStatus.MULTIPLE_CHOICES:
-        raise ConnectFailed(f"{proxy}: the forward proxy refuses a tunnel to {peer}: {head.status} {head.reason}")
+        raise ConnectFailed(f"{proxy}: the forward proxy refused a tunnel to {peer}: {head.status} {head.reason}")
     if found[1]:
-        raise ConnectFailed(f"{proxy}: the forward proxy said something before {peer} was asked")
+        raise ConnectFailed(f"{proxy}: the forward proxy sent unexpected data before the TLS handshake with {peer}")
 
 
 _RECEIVE_BYTES = 16384

@@ -63,7 +63,7 @@ class BackendApp:
             if response is not None:
                 return response
             self._logger.exception("method=%s path=%r: unexpected error", request.method, request.path)
-            return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; the server's log says more")
+            return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; see the server's log for details")
 
     def _options(self, request: Request) -> Response:
         own = {CONSISTENCY: STRONG} if TIMES in self._handlers else {}

@@ -152,7 +152,7 @@ class ChunkedDecoder:
 
     def _hold(self, data: bytes) -> None:
         if self._state is _CRLF and data not in (b"", b"\r"):
-            raise FramingError("a chunk is longer than its size says")
+            raise FramingError("a chunk is longer than its declared size")
         limit = self._limits.trailer_bytes if self._state is _TRAILERS else self._limits.chunk_line_bytes
         if len(data) > limit:
             raise FramingError(f"a line of chunked framing is over {limit} bytes")
@@ -168,7 +168,7 @@ class ChunkedDecoder:
             self._size(text)
         elif self._state is _CRLF:
             if text:
-                raise FramingError("a chunk is longer than its size says")
+                raise FramingError("a chunk is longer than its declared size")
             self._state = _SIZE
         elif text:
             self._trailer(text)
@@ -181,7 +181,7 @@ class ChunkedDecoder:
             raise FramingError(f"not a chunk size: {text[:40]!r}")
         self._extension_bytes += len(found[2] or b"")
         if self._extension_bytes > self._limits.extension_bytes:
-            raise FramingError(f"chunk extensions over {self._limits.extension_bytes} bytes in all")
+            raise FramingError(f"chunk extensions over {self._limits.extension_bytes} bytes in total")
         self.raw = int(found[1], 16)
         self._state = _CRLF if self.raw else _TRAILERS
 

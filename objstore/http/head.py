@@ -181,7 +181,7 @@ class HeadScanner:
             self._first_line_is_whole = end >= 0
         if len(held) > limits.total_bytes:
             raise HeadError(
-                HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"headers over {limits.total_bytes} bytes in all"
+                HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"headers over {limits.total_bytes} bytes in total"
             )
 
 
@@ -202,7 +202,7 @@ def parse_request(data: bytes, limits: HeadLimits) -> RequestHead:
         raise HeadError(HTTPStatus.BAD_REQUEST, "not a request line of HTTP/1.1")
     method, target, major, minor = found.groups()
     if major != "1" or minor not in "01":
-        raise HeadError(HTTPStatus.HTTP_VERSION_NOT_SUPPORTED, f"HTTP/{major}.{minor} is not spoken here")
+        raise HeadError(HTTPStatus.HTTP_VERSION_NOT_SUPPORTED, f"HTTP/{major}.{minor} is not supported")
     fields = _fields(lines, limits, _environ_keys, _environ_key, HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
     is_http11 = minor == "1"
     path, query = _target(method, target, fields, is_http11)

@@ -141,10 +141,10 @@ class RequestInput:
         except FramingError as error:
             self.failure = BadRequest(str(error))
         except OSError as error:
-            self.failure = ClientDisconnected(f"the client went away: {error.strerror or error}")
+            self.failure = ClientDisconnected(f"the client disconnected: {error.strerror or error}")
         except TimedOut:
             self.failure = ClientTooSlow(
-                f"the client sent nothing for {self._timeout_s:g} s, or less than the least rate"
+                f"the client sent nothing for {self._timeout_s:g} s, or fell below the minimum rate"
             )
         raise self.failure
 

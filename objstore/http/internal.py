@@ -32,7 +32,7 @@ class ListingFailed(Exception):
     """A listing could not be had, or the answer was not one. path: of the account or container."""
 
     def __init__(self, path: str, status: int) -> None:
-        super().__init__(f"GET {path!r} was answered with {status}")
+        super().__init__(f"GET {path!r} did not return a listing (status {status})")
         self.path = path
         self.status = status
 

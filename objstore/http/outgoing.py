@@ -150,7 +150,7 @@ class Outgoing:
             with green.deadline(seconds), self._opened(method, target, headers, body, len(body)) as answer:
                 return Answer(answer.status, answer.reason, answer.headers, answer.read_all(limit_bytes))
         except TimedOut:
-            raise ServiceSilent(f"{method} {target.loggable}: no whole answer within {seconds:g} s") from None
+            raise ServiceSilent(f"{method} {target.loggable}: no complete response within {seconds:g} s") from None
 
     def open(
         self,
@@ -260,7 +260,7 @@ class _Exchange:
             self.has_begun_blocks = True
             left -= len(block)
             if left < 0:
-                raise ValueError(f"{self._what}: the blocks are more than the {self._length} bytes announced")
+                raise ValueError(f"{self._what}: the body is longer than the declared {self._length} bytes")
             try:
                 connection.send(block, self._timeout_s)
             except (PeerBroken, PeerTimedOut):
@@ -273,7 +273,7 @@ class _Exchange:
             if early is not None:
                 return early
         if left:
-            raise ValueError(f"{self._what}: the blocks are {left} bytes less than the {self._length} announced")
+            raise ValueError(f"{self._what}: the body is {left} bytes shorter than the declared {self._length}")
         return None
 
 
@@ -333,7 +333,7 @@ def proxy_address(url: str) -> tuple[str, int]:
     """The address of a forward proxy, given as http://host:port. Raises ValueError."""
     parsed = parse_url(url)
     if parsed.scheme != "http" or parsed.target != "/":
-        raise ValueError("a forward proxy is given as http://host:port")
+        raise ValueError("a forward proxy must be given as http://host:port")
     return parsed.host, parsed.port
 
 
@@ -341,7 +341,7 @@ def _parsed(url: str) -> ServiceUrl:
     try:
         return parse_url(url)
     except ValueError as error:
-        raise ServiceUnreachable(f"not a URL that can be asked: {error}") from None
+        raise ServiceUnreachable(f"not a usable URL: {error}") from None
 
 
 def _service_error(what: str, error: PeerError) -> ServiceError:

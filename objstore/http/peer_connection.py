@@ -165,7 +165,7 @@ class Connection:
         except OSError as error:
             raise self._broken(error) from None
         except TimedOut:
-            raise self._late("takes no more bytes", timeout_s) from None
+            raise self._late("accepted no data", timeout_s) from None
 
     def change_over(self, method: str, protocol: str, timeout_s: float) -> PeerStream | None:
         """Ask the peer to speak another protocol on this connection (http/lines.py): the connection, which is the
@@ -208,7 +208,7 @@ class Connection:
                 if data is None:
                     return None
                 if not data:
-                    raise PeerBroken(f"{self._peer}: closed before its response was whole")
+                    raise PeerBroken(f"{self._peer}: closed before its response was complete")
             self.has_answer_begun = True
             try:
                 found = self._scanner.feed(data)
@@ -254,7 +254,7 @@ class Connection:
                 self._is_identified = self._identity.check_after_response()
         if head.status < _FINAL:
             if head.status == HTTPStatus.SWITCHING_PROTOCOLS and not self._may_change_over:
-                raise BadResponse(f"{self._peer}: switches protocols, unasked")
+                raise BadResponse(f"{self._peer}: switched protocols without a request to do so")
             self._held = rest
             return head
         self._reader = BodyReader(self._stream, _decoder(head), rest)
@@ -346,7 +346,7 @@ class Connection:
         except OSError as error:
             raise self._broken(error) from None
         except TimedOut:
-            raise self._late("sends no more of the body", timeout_s) from None
+            raise self._late("sent no more of the body", timeout_s) from None
         if not taken:
             raise PeerBroken(f"{self._peer}: closed in the middle of the body")
         return taken
@@ -398,7 +398,7 @@ class Connection:
         if isinstance(error, OSError):
             return self._broken(error)
         if isinstance(error, TimedOut):
-            return self._late("sends no more of the body", timeout_s)
+            return self._late("sent no more of the body", timeout_s)
         if isinstance(error, ClosedEarly):
             return PeerBroken(f"{self._peer}: {error}")
         return BadResponse(f"{self._peer}: {error}")

@@ -25,7 +25,7 @@ def client_address(line: bytes) -> tuple[str, str] | None:
         return None
     found = _LINE.fullmatch(line)
     if found is None:
-        raise HeadError(HTTPStatus.BAD_REQUEST, "not a PROXY line, which this server asks of its load balancer")
+        raise HeadError(HTTPStatus.BAD_REQUEST, "not a PROXY line, which this server requires from its load balancer")
     address, port = found[2].decode(), int(found[3])
     try:
         socket.inet_pton(_FAMILIES[found[1]], address)

@@ -38,31 +38,31 @@ BOUNDS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5
 
 _OF_REQUESTS = ("server", "api", "method")
 REQUESTS = Definition(
-    "objstore_http_requests_total", "counter", "Requests answered; status 499: the client left before the end.",
+    "objstore_http_requests_total", "counter", "Requests handled. Status 499 marks an incomplete response.",
     (*_OF_REQUESTS, "status"),
 )  # fmt: skip
 DURATION = Definition(
-    "objstore_http_request_duration_seconds", "histogram", "From a request's head to the end of its answer.",
+    "objstore_http_request_duration_seconds", "histogram", "Time from a request's head to the end of its response.",
     _OF_REQUESTS,
 )  # fmt: skip
 FIRST_BYTE = Definition(
-    "objstore_http_first_byte_seconds", "histogram", "From a request's head to the first byte of its answer.",
+    "objstore_http_first_byte_seconds", "histogram", "Time from a request's head to the first byte of its response.",
     _OF_REQUESTS,
 )  # fmt: skip
 RECEIVED = Definition(
-    "objstore_http_received_bytes_total", "counter", "Bytes of the bodies of requests.", ("server", "api")
+    "objstore_http_received_bytes_total", "counter", "Bytes received in request bodies.", ("server", "api")
 )
-SENT = Definition("objstore_http_sent_bytes_total", "counter", "Bytes of the bodies of answers.", ("server", "api"))
-WORKERS = Definition("objstore_workers", "gauge", "Processes that serve the port of this server.", ("server",))
+SENT = Definition("objstore_http_sent_bytes_total", "counter", "Bytes sent in response bodies.", ("server", "api"))
+WORKERS = Definition("objstore_workers", "gauge", "Worker processes of this server.", ("server",))
 GAUGES = (
-    Definition("objstore_http_connections", "gauge", "Open connections of clients.", ("server",)),
+    Definition("objstore_http_connections", "gauge", "Open client connections.", ("server",)),
     Definition(
-        "objstore_http_idle_connections", "gauge", "Open connections of clients that wait for a request.", ("server",)
+        "objstore_http_idle_connections", "gauge", "Client connections that are waiting for a request.", ("server",)
     ),
-    Definition("objstore_peer_idle_connections", "gauge", "Connections to other servers that are kept.", ("server",)),
-    Definition("objstore_disk_threads", "gauge", "Native threads for work that a slow drive may hold up.", ("server",)),
+    Definition("objstore_peer_idle_connections", "gauge", "Idle pooled connections to other servers.", ("server",)),
+    Definition("objstore_disk_threads", "gauge", "Native threads for calls that a slow drive can block.", ("server",)),
     Definition(
-        "objstore_disk_jobs", "gauge", "Work that native threads do for drives, or that waits for one.", ("server",)
+        "objstore_disk_jobs", "gauge", "Drive jobs that are running in a native thread or waiting for one.", ("server",)
     ),
 )
 """What each worker says of itself every GAUGE_INTERVAL_S; a scrape has their sum."""

@@ -48,21 +48,21 @@ def parse_url(url: str) -> ServiceUrl:
     A user or password in it is refused (it would end up in logs), as is a fragment, which no server would ever see.
     """
     if _TARGET.fullmatch(url) is None:
-        raise ValueError("a blank or a character that is not ASCII: percent-encode it")
+        raise ValueError("the URL contains a space or a non-ASCII character; percent-encode it")
     parts = urlsplit(url)
     if parts.scheme not in _PORTS:
         raise ValueError("expected http:// or https://")
     if parts.fragment or "#" in url:
-        raise ValueError("a fragment (#...) means nothing to a server")
+        raise ValueError("the URL must not have a fragment (#...)")
     if "@" in parts.netloc:
-        raise ValueError("a user name or password may not stand in it")
+        raise ValueError("the URL must not contain a user name or password")
     try:
         host, port = parts.hostname or "", parts.port
     except ValueError:
-        raise ValueError("its port is not a number from 1 to 65535") from None
+        raise ValueError("the port is not a number from 1 to 65535") from None
     if (_IPV6 if "[" in parts.netloc else _NAME).fullmatch(host) is None:
-        raise ValueError("no host name or IP address in it")
+        raise ValueError("the URL has no host name or IP address")
     if port == 0 or parts.netloc.endswith(":"):
-        raise ValueError("its port is not a number from 1 to 65535")
+        raise ValueError("the port is not a number from 1 to 65535")
     query = f"?{parts.query}" if parts.query else ""
     return ServiceUrl(parts.scheme, host, port or _PORTS[parts.scheme], f"{parts.path or '/'}{query}")

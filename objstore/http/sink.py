@@ -78,7 +78,7 @@ class ClientSink:
         if self.left is not None:
             if count > self.left:
                 self.is_broken = True
-                raise BodyTooLong(f"{count} bytes more, where {self.left} were left of Content-Length")
+                raise BodyTooLong(f"cannot send {count} more bytes: only {self.left} remain of Content-Length")
             self.left -= count
 
     def _raw_send(self, data: Data) -> None:
@@ -103,5 +103,5 @@ class ClientSink:
     def _failed(self, error: OSError | TimedOut) -> Exception:
         self.is_broken = True
         if isinstance(error, TimedOut):
-            return ClientTooSlow(f"the client took nothing for {self._timeout_s:g} s")
-        return ClientDisconnected(f"the client went away: {error.strerror or error}")
+            return ClientTooSlow(f"the client read nothing for {self._timeout_s:g} s")
+        return ClientDisconnected(f"the client disconnected: {error.strerror or error}")

@@ -103,7 +103,7 @@ class _Line:
         """Raises PeerBroken."""
         data = f"{question}\n".encode("ascii")
         if len(data) > LINE_BYTES_AT_MOST:
-            raise PeerBroken("a question that is too long for a line")
+            raise PeerBroken("the request is too long for the line protocol")
         try:
             is_sent = not self.is_closed and self._stream.try_send(data) == len(data)
         except OSError:
@@ -111,7 +111,7 @@ class _Line:
         if not is_sent:
             # Who does not read what he is asked, megabytes of it, will not answer.
             self.close()
-            raise PeerBroken("a connection for many questions is gone")
+            raise PeerBroken("the shared connection is closed")
         self._asked.append(call)
 
     def give_up(self, call: TimesCall) -> None:
@@ -197,7 +197,7 @@ class TimesCall:
         if not self._is_complete:
             return None
         if self._answer is None:
-            raise PeerBroken("closed before it answered")
+            raise PeerBroken("closed before it responded")
         try:
             status, headers = parse_answer(self._answer)
         except ValueError as error:

@@ -163,7 +163,7 @@ class TlsStream:
             if self._unsent:
                 self.watch.wait_writable(monotonic() + timeout_s)
             elif view and not taken:
-                raise ConnectionError("the TLS session takes no data")
+                raise ConnectionError("the TLS session accepts no data")
 
     def sendfile(self, fd: int, offset: int, count: int, timeout_s: float) -> None:
         while count:

@@ -22,7 +22,7 @@ _NAMES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSi
 def read(call: Call) -> Response:
     wanted = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
     if not wanted or wanted - _NAMES:
-        raise S3Error("InvalidArgument", f"{_HEADER} names some of {', '.join(sorted(_NAMES))}.")
+        raise S3Error("InvalidArgument", f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}.")
     answer = call.ask("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
     if not answer.is_success:
         raise call.failure(answer)

@@ -67,14 +67,14 @@ class Authentication:
         if authorization.startswith(signature_v4.ALGORITHM):
             return self._version_4(environ, signature_v4.claim_of_header(authorization, environ), now_s)
         if authorization.startswith("AWS4-"):
-            raise S3Error("NotImplemented", f"Signatures are taken that are made by {signature_v4.ALGORITHM}.")
+            raise S3Error("NotImplemented", f"Unsupported signature algorithm. Use {signature_v4.ALGORITHM}.")
         if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
             return self._version_4(environ, signature_v4.claim_of_query(query), now_s)
         if not (self._accepts_v2_headers if authorization else self._accepts_v2_urls):
             raise S3Error(
                 "InvalidRequest",
-                "Please sign with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws); the setting "
-                "allow_signature_v2 of this store refuses version 2 here.",
+                "Sign the request with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws). The setting "
+                "allow_signature_v2 does not allow signature version 2 for this request.",
             )
         return self._version_2(environ, authorization, query, now_s, bucket_of_host)
 
@@ -121,7 +121,7 @@ class Authentication:
     def _check_skew(self, at_s: float, now_s: float) -> None:
         if abs(now_s - at_s) > self._skew_s:
             times = {"RequestTime": _iso(at_s), "ServerTime": _iso(now_s)}
-            message = f"The request says {times['RequestTime']}, this server has {times['ServerTime']}; set the clock."
+            message = f"The request time is {_iso(at_s)}, but the server time is {_iso(now_s)}. Check the clock."
             fields = {**times, "MaxAllowedSkewMilliseconds": str(self._skew_s * 1000)}
             raise S3Error("RequestTimeTooSkewed", message, fields)
 
@@ -134,7 +134,7 @@ class Authentication:
             try:
                 self._check_skew(parsedate_to_datetime(text).timestamp(), now_s)
             except (TypeError, ValueError, OverflowError):
-                raise S3Error("AccessDenied", "The request needs a Date or an X-Amz-Date.") from None
+                raise S3Error("AccessDenied", "The request requires a valid Date or X-Amz-Date header.") from None
         else:
             claim = signature_v2.claim_of_query(query)
             expires = claim.expires or ""
@@ -152,7 +152,7 @@ class Authentication:
         _compare(signature_v2.signature(key.secret, text), claim.signature, text)
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
-            raise S3Error("InvalidRequest", "A body in signed chunks needs signature version 4.")
+            raise S3Error("InvalidRequest", "A body in signed chunks requires signature version 4.")
         return Signed(key, content, signature_v2.VERSION, is_url=not authorization)
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
@@ -181,7 +181,7 @@ class Authentication:
         try:
             return self._keys.find(key_id)
         except UsersAway:
-            raise S3Error("ServiceUnavailable", "Who asks could not be found out; please try again.") from None
+            raise S3Error("ServiceUnavailable", "The access key could not be looked up. Try again.") from None
 
 
 def _content(environ: Environ, *, is_required: bool) -> str:
@@ -189,13 +189,13 @@ def _content(environ: Environ, *, is_required: bool) -> str:
     said: str | None = environ.get(_ABOUT_THE_BODY)
     if said is None:
         if is_required:
-            raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
+            raise S3Error("InvalidRequest", "The request requires an x-amz-content-sha256 header.")
         return UNSIGNED
     if said == UNSIGNED or said in CHUNKED or IS_DIGEST(said):
         return said
     if said.startswith("STREAMING-"):
-        raise S3Error("NotImplemented", f"Bodies are not taken as {said}.")
-    message = "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, a name of streaming, or a valid sha256 value."
+        raise S3Error("NotImplemented", f"The x-amz-content-sha256 value {said} is not supported.")
+    message = "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, a STREAMING-* value or a SHA-256 digest in hex."
     raise S3Error("InvalidArgument", message)
 
 
@@ -210,7 +210,7 @@ def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
     if content in CHUNKED:
         length = environ.get("HTTP_X_AMZ_DECODED_CONTENT_LENGTH", "")
         if not (length.isascii() and length.isdigit()):
-            raise S3Error("MissingContentLength", "x-amz-decoded-content-length must say how long the object is.")
+            raise S3Error("MissingContentLength", "x-amz-decoded-content-length must give the size of the object.")
         environ["CONTENT_LENGTH"] = length
         environ.pop("HTTP_TRANSFER_ENCODING", None)
         signer = signed.signer if signed is not None else None
@@ -253,7 +253,7 @@ def _seconds(stamp: str) -> float:
     try:
         return datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC).timestamp()
     except ValueError:
-        raise S3Error("AccessDenied", f"X-Amz-Date {stamp} is no moment.") from None
+        raise S3Error("AccessDenied", f"X-Amz-Date {stamp} is not a valid date and time.") from None
 
 
 def _iso(seconds: float) -> str:

@@ -31,7 +31,7 @@ def list_buckets(call: Call) -> Response:
     most = call.query.get("max-buckets") or str(_BUCKETS_MAX)
     limit = int("0" + most.lstrip("0")[:9]) if most.isascii() and most.isdigit() else 0
     if not 1 <= limit <= _BUCKETS_MAX:
-        raise S3Error("InvalidArgument", f"max-buckets must be 1 to {_BUCKETS_MAX}.")
+        raise S3Error("InvalidArgument", f"max-buckets must be between 1 and {_BUCKETS_MAX}.")
     prefix = call.query.get("prefix", "")
     marker = call.query.get("continuation-token", "")
     query = f"format=json&limit={min(limit + 1, _BUCKETS_MAX)}&prefix={quoted(prefix)}&marker={quoted(marker)}"
@@ -93,12 +93,12 @@ def _configured(call: Call, body: bytes) -> dict[str, str]:
     configuration = parsed(body, "CreateBucketConfiguration")
     others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
     if others:
-        raise unserved(f"{', '.join(others)} of a new bucket")
+        raise unserved(f"{', '.join(others)} in CreateBucketConfiguration")
     location = text_in(configuration, "LocationConstraint") or ""
     _check_location(call, location)
     sets = configuration.findall("Tags")
     if len(sets) > 1:
-        raise S3Error("MalformedXML", "CreateBucketConfiguration has one element Tags at most.")
+        raise S3Error("MalformedXML", "CreateBucketConfiguration can have only one Tags element.")
     wanted = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
     values = {"s3:locationconstraint": (location,)} if location else {}
     amend(call.environ, values, *([Permission("s3:PutBucketTagging")] if wanted else []))
@@ -118,7 +118,7 @@ def _check_location(call: Call, location: str) -> None:
     buckets where they are, and any region is taken in a signature. us-east-1 means the same as no location."""
     known = call.settings.location
     if location not in ("", DEFAULT_LOCATION, known) and (call.signed is None or location != call.signed.region):
-        raise S3Error("IllegalLocationConstraintException", f"Buckets here are in {known}, not in {location[:64]!r}.")
+        raise S3Error("IllegalLocationConstraintException", f"The region is {known}, not {location[:64]!r}.")
 
 
 def head(call: Call) -> Response:

@@ -327,7 +327,7 @@ def _is_not_forwarded(key: str) -> bool:
 def _compare(found: str, said: str | None) -> None:
     """MD5s in hex. Raises S3Error."""
     if said not in (None, found):
-        raise S3Error("BadDigest", "The MD5 of what arrived is not the one of Content-MD5.")
+        raise S3Error("BadDigest", "The MD5 digest of the received body does not match Content-MD5.")
 
 
 def whole_body(environ: Environ, source: Any, most: int) -> bytes:
@@ -338,7 +338,7 @@ def whole_body(environ: Environ, source: Any, most: int) -> bytes:
         data: bytes = source.read(most + 1 if size is None else size)
         if len(data) <= most:
             return data
-    raise S3Error("MaxMessageLengthExceeded", f"This operation takes {most} bytes at most.")
+    raise S3Error("MaxMessageLengthExceeded", f"The request body exceeds the limit of {most} bytes.")
 
 
 def written_version(headers: Mapping[str, str]) -> dict[str, str]:
@@ -353,10 +353,10 @@ def query_of_version(version: str | None) -> str:
     if version is None:
         return ""
     if not version:
-        raise S3Error("InvalidArgument", "Version id cannot be the empty string", {"ArgumentName": "versionId"})
+        raise S3Error("InvalidArgument", "versionId must not be empty.", {"ArgumentName": "versionId"})
     if not _is_version_id(version):
         fields = {"ArgumentName": "versionId", "ArgumentValue": version}
-        raise S3Error("InvalidArgument", "Invalid version id specified", fields)
+        raise S3Error("InvalidArgument", "The version id is not valid.", fields)
     return f"version-id={version}"
 
 

@@ -74,7 +74,7 @@ def declared(environ: Mapping[str, Any], *, has_trailer: bool) -> tuple[Checksum
     """
     checksum, trailing = stated(environ), announced(environ)
     if trailing is not None and not has_trailer:
-        raise S3Error("InvalidRequest", "x-amz-trailer needs an x-amz-content-sha256 that ends in -TRAILER.")
+        raise S3Error("InvalidRequest", "x-amz-trailer requires an x-amz-content-sha256 that ends in -TRAILER.")
     if trailing is not None and checksum is not None:
         raise S3Error("InvalidRequest", "Send the checksum in a header or in a trailer, not in both.")
     sent = checksum.algorithm if checksum is not None else trailing
@@ -84,7 +84,7 @@ def declared(environ: Mapping[str, Any], *, has_trailer: bool) -> tuple[Checksum
             message = f"{header_name(key)} is {named.upper()}, but the checksum is a {str(sent).upper()}."
             raise S3Error("BadDigest", message)
     if sent is None and environ.get(_SDK_ALGORITHM):
-        raise S3Error("InvalidRequest", "x-amz-sdk-checksum-algorithm needs an x-amz-checksum-* header or a trailer.")
+        raise S3Error("InvalidRequest", "x-amz-sdk-checksum-algorithm requires a checksum in a header or trailer.")
     return checksum, trailing
 
 
@@ -137,7 +137,7 @@ def stated(environ: Mapping[str, Any]) -> Checksum | None:
     if not found:
         return None
     if len(found) > 1:
-        raise S3Error("InvalidRequest", "Expecting a single x-amz-checksum- header.")
+        raise S3Error("InvalidRequest", "A request can have only one checksum header.")
     check_value(found[0].algorithm, found[0].value)
     return found[0]
 
@@ -149,7 +149,7 @@ def announced(environ: Mapping[str, Any]) -> str | None:
         return None
     algorithm = trailer.removeprefix(HEADER)
     if algorithm == trailer or algorithm not in SIZES:
-        raise S3Error("InvalidRequest", f"x-amz-trailer names {trailer[:80]!r}, which is no checksum known here.")
+        raise S3Error("InvalidRequest", f"x-amz-trailer names {trailer[:80]!r}, which is not a supported checksum.")
     return algorithm
 
 
@@ -160,7 +160,7 @@ def check_value(algorithm: str, value: str) -> None:
     except (NotBase64, ValueError):
         size = -1
     if size != SIZES[algorithm]:
-        raise S3Error("BadDigest", f"{value[:80]!r} is no {algorithm.upper()} in base64.")
+        raise S3Error("BadDigest", f"{value[:80]!r} is not a base64-encoded {algorithm.upper()} checksum.")
 
 
 def is_chosen(stored: str) -> bool:

@@ -54,12 +54,14 @@ class CopySource:
         bucket, key, version = parse_copy_source(call.environ[SOURCE_HEADER])
         if not bucket or not key or version == "":
             raise S3Error(
-                "InvalidArgument", "x-amz-copy-source must say bucket/key.", {"ArgumentName": "x-amz-copy-source"}
+                "InvalidArgument",
+                "x-amz-copy-source must have the form bucket/key.",
+                {"ArgumentName": "x-amz-copy-source"},
             )
         account = call.account_of(bucket)
         expected = call.environ.get("HTTP_X_AMZ_SOURCE_EXPECTED_BUCKET_OWNER")
         if expected is not None and expected != call.owner_of(account):
-            raise S3Error("AccessDenied", f"The source's owner is another than {expected[:80]!r}.")
+            raise S3Error("AccessDenied", f"The source bucket is not owned by {expected[:80]!r}.")
         return cls(account, bucket, key, version)
 
     @property
@@ -77,7 +79,7 @@ class CopySource:
         answer = conditional_read(lambda headers: head(headers=headers), conditions)
         answer.discard()
         if answer.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
-            raise S3Error("PreconditionFailed", "A condition about the source does not hold.")
+            raise S3Error("PreconditionFailed", "A precondition on the copy source is not met.")
         if answer.status == HTTPStatus.NOT_FOUND:
             code = "NoSuchKey" if self.version is None else "NoSuchVersion"
             raise S3Error(code, fields={"Key": self.key})
@@ -92,7 +94,7 @@ def copy(call: Call) -> Response:
     replaces = _directive(call) == "REPLACE"
     is_same = (source.account, source.bucket, source.key) == (call.account, call.bucket, call.key)
     if is_same and source.version is None and not replaces and "HTTP_X_AMZ_STORAGE_CLASS" not in call.environ:
-        why = "An object can be copied to itself only with other metadata (x-amz-metadata-directive: REPLACE)."
+        why = "To copy an object to itself, replace its metadata (x-amz-metadata-directive: REPLACE)."
         raise S3Error("InvalidRequest", why)
     return patient(call.environ, lambda: _finished(call, source, replaces=replaces))
 
@@ -104,7 +106,7 @@ def _finished(call: Call, source: CopySource, *, replaces: bool) -> Response:
     for _ in range(_TRIES):
         found = source.head(call)
         if int(found.get("content-length", "0")) > COPY_BYTES_MAX:
-            raise S3Error("InvalidRequest", "Larger than 5 GiB: copy it in parts (UploadPartCopy).")
+            raise S3Error("InvalidRequest", "The source is larger than 5 GiB. Copy it in parts with UploadPartCopy.")
         checksum = _checksum_of_copy(call, source, found)
         answer = _copied(call, source, found, checksum, condition, replaces=replaces)
         if answer.status != HTTPStatus.PRECONDITION_FAILED or condition is not None:
@@ -130,7 +132,7 @@ def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) 
     hasher, size = checksums.hasher(algorithm), 0
     try:
         if read.status == HTTPStatus.PRECONDITION_FAILED:
-            raise S3Error("OperationAborted", "The source was replaced during the copy; please try again.")
+            raise S3Error("OperationAborted", "The source was replaced during the copy. Try again.")
         if not read.is_success:
             raise call.failure(read)
         for piece in read.body:
@@ -139,7 +141,7 @@ def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) 
     finally:
         read.close()
     if size != int(found.get("content-length", "0")):
-        raise S3Error("ServiceUnavailable", "The source could not be read to its end; please try again.")
+        raise S3Error("ServiceUnavailable", "The source could not be read completely. Try again.")
     return Checksum(algorithm, checksums.text(hasher.digest()))
 
 
@@ -189,5 +191,5 @@ def _answer(
 def _directive(call: Call) -> str:
     said: str = call.environ.get("HTTP_X_AMZ_METADATA_DIRECTIVE", "COPY")
     if said not in ("COPY", "REPLACE"):
-        raise S3Error("InvalidArgument", "x-amz-metadata-directive is COPY or REPLACE.")
+        raise S3Error("InvalidArgument", "x-amz-metadata-directive must be COPY or REPLACE.")
     return said

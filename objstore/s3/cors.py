@@ -30,7 +30,7 @@ def put(call: Call) -> Response:
     info = authorized_info(call)
     listed = parsed(call.body(_DOCUMENT_BYTES_MAX), "CORSConfiguration").findall("CORSRule")
     if not 1 <= len(listed) <= RULES_MAX:
-        raise S3Error("MalformedXML", f"A configuration has 1 to {RULES_MAX} rules.")
+        raise S3Error("MalformedXML", f"A CORS configuration must have 1 to {RULES_MAX} rules.")
     try:
         rules = CorsRules(
             tuple(
@@ -76,19 +76,19 @@ def preflight(call: Call, account: str | None) -> Response:
     the URL says, whose containers are buckets of that name; None for a plain one."""
     origin, method = call.header("origin"), call.header("access-control-request-method")
     if not origin:
-        raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
+        raise S3Error("BadRequest", "A preflight request requires an Origin header.")
     if not method:
-        raise S3Error("BadRequest", "Invalid Access-Control-Request-Method: it is missing.")
+        raise S3Error("BadRequest", "A preflight request requires an Access-Control-Request-Method header.")
     if call.target.bucket is None:
         raise S3Error("AccessForbidden")
     own = call.info(account, call.bucket) if account is not None else None
     rules = _rules(own if own is not None and own.exists else call.bucket_info)
     if rules is None:
-        raise S3Error("AccessForbidden", "CORSResponse: CORS is not enabled for this bucket.")
+        raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     headers = names_in(call.header("access-control-request-headers") or "")
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
-        raise S3Error("AccessForbidden", "CORSResponse: This CORS request is not allowed.")
+        raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
     return Response(HTTPStatus.OK, rule.answer(origin, headers))
 
 

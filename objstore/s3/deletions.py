@@ -138,13 +138,13 @@ def _moment(text: str) -> datetime:
     try:
         found = datetime.fromisoformat(text) if text[:1].isdigit() else parsedate_to_datetime(text)
     except ValueError:
-        raise S3Error("InvalidArgument", f"{text[:64]!r} is no moment.") from None
+        raise S3Error("InvalidArgument", f"{text[:64]!r} is not a valid date and time.") from None
     return found.replace(microsecond=0) if found.tzinfo is not None else found.replace(microsecond=0, tzinfo=UTC)
 
 
 def delete(call: Call) -> Response:
     if call.header("if-none-match") is not None:
-        raise unserved("If-None-Match of a deletion")
+        raise unserved("If-None-Match in DeleteObject")
     condition = Condition(
         call.header("if-match"), call.header("x-amz-if-match-size"), call.header("x-amz-if-match-last-modified-time")
     )
@@ -163,14 +163,14 @@ def delete(call: Call) -> Response:
 def delete_many(call: Call) -> Response:
     environ = call.environ
     if not ("HTTP_CONTENT_MD5" in environ or "HTTP_X_AMZ_TRAILER" in environ or checksums.stated(environ)):
-        raise S3Error("InvalidRequest", "Missing required header for this request: Content-MD5 or x-amz-checksum-…")
+        raise S3Error("InvalidRequest", "DeleteObjects requires a Content-MD5 or x-amz-checksum-* header.")
     body = call.body()
     readable = control_characters.stand_in(body)
     request = parsed(readable, "Delete")
     named = request.findall("Object")
     most = call.settings.max_multi_delete_objects
     if not 1 <= len(named) <= most:
-        raise S3Error("MalformedXML", f"One request deletes 1 to {most} objects, not {len(named)}.")
+        raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
     doomed = [_doomed(each, has_controls=readable is not body) for each in named]
     call.account_of(call.bucket)  # Where there is no such bucket, that is an error of the request.
     outcomes: dict[int, Removed | S3Error] = {}
@@ -193,7 +193,7 @@ def _doomed(element: Element, *, has_controls: bool) -> Doomed:
     """Raises S3Error."""
     key = element.findtext("Key", "")  # With its white space.
     if not key:
-        raise S3Error("MalformedXML", "Every Object has a Key.")
+        raise S3Error("MalformedXML", "Every Object element must have a Key.")
     condition = Condition(text_in(element, "ETag"), text_in(element, "Size"), text_in(element, "LastModifiedTime"))
     return Doomed(
         control_characters.meant(key) if has_controls else key, text_in(element, "VersionId") or None, condition

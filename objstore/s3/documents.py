@@ -79,7 +79,7 @@ def parsed(body: bytes, root: str) -> Element:
     except (expat.ExpatError, ValueError, LookupError):
         raise S3Error("MalformedXML") from None
     if found.tag != root:
-        raise S3Error("MalformedXML", f"This operation takes a document {root}, not {found.tag}.")
+        raise S3Error("MalformedXML", f"The root element must be {root}, not {found.tag}.")
     return found
 
 
@@ -129,7 +129,7 @@ class _Reader:
         self._node_count += 1 + len(attributes)
         self._depth += 1
         if self._node_count > NODES_MAX:
-            raise S3Error("MalformedXML", f"The document has more elements and attributes than {NODES_MAX}.")
+            raise S3Error("MalformedXML", f"The document has more than {NODES_MAX} elements and attributes.")
         if self._depth > DEPTH_MAX:
             raise S3Error("MalformedXML", f"The document is nested more than {DEPTH_MAX} levels deep.")
         if len(name) > TEXT_CHARACTERS_MAX:

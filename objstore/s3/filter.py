@@ -132,7 +132,7 @@ class S3:
         call = Call(self._app, environ, target, query, signed, payload, self._settings)
         expected = environ.get("HTTP_X_AMZ_EXPECTED_BUCKET_OWNER")
         if expected is not None and target.bucket is not None and expected != call.owner:
-            raise S3Error("AccessDenied", f"The bucket's owner is another than {expected[:80]!r}.")
+            raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
 
 

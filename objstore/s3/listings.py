@@ -81,7 +81,7 @@ def _marker_of(token: str) -> str:
         # validate: what is left out of a token would be a page from somewhere else.
         return b64decode(token.encode(), b"-_", validate=True).decode()
     except (NotBase64, ValueError):
-        raise S3Error("InvalidArgument", "The continuation token provided is incorrect") from None
+        raise S3Error("InvalidArgument", "The continuation token is not valid.") from None
 
 
 class Page:
@@ -175,9 +175,7 @@ def limit_of(call: Call, name: str, most: int) -> int:
     if text is None or text == "":
         return most
     if not (text.isascii() and text.isdigit()):
-        raise S3Error(
-            "InvalidArgument", f"Provided {name} not an integer or within integer range", {"ArgumentName": name}
-        )
+        raise S3Error("InvalidArgument", f"{name} must be a non-negative integer.", {"ArgumentName": name})
     return min(int(text[:10]), most)
 
 
@@ -185,9 +183,7 @@ def is_url_encoded(call: Call) -> bool:
     """Raises S3Error."""
     kind = call.query.get("encoding-type")
     if kind not in (None, "", "url"):
-        raise S3Error(
-            "InvalidArgument", "Invalid Encoding Method specified in Request", {"ArgumentName": "encoding-type"}
-        )
+        raise S3Error("InvalidArgument", "The only supported encoding-type is url.", {"ArgumentName": "encoding-type"})
     return kind == "url"
 
 

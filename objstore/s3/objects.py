@@ -46,9 +46,9 @@ def read(call: Call) -> Response:
     part = call.query.get("partNumber")
     if part is not None:
         if not (part.isascii() and part.isdigit() and len(part) < 10) or not 1 <= int(part) <= 10_000:
-            raise S3Error("InvalidArgument", "Part number must be an integer between 1 and 10000, inclusive")
+            raise S3Error("InvalidArgument", "partNumber must be an integer from 1 to 10000.")
         if "HTTP_RANGE" in call.environ:
-            raise S3Error("InvalidRequest", "Cannot specify both Range header and partNumber query parameter")
+            raise S3Error("InvalidRequest", "partNumber cannot be combined with a Range header.")
         query += f"&part-number={part}"
     asked = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
     asked |= etags.conditions(call.environ)
@@ -161,11 +161,9 @@ def _override(call: Call, headers: dict[str, str]) -> None:
         if value is None:
             continue
         if call.signed is None:
-            raise S3Error(
-                "InvalidRequest", "Request specific response headers cannot be used for anonymous GET requests."
-            )
+            raise S3Error("InvalidRequest", "The response-* parameters require a signed request.")
         if any(ord(character) < 32 for character in value):
-            raise S3Error("InvalidArgument", f"{name} cannot stand in a header.")
+            raise S3Error("InvalidArgument", f"{name} must not contain control characters.")
         headers[header] = value.encode("utf-8", "surrogateescape").decode("latin-1")
 
 

@@ -193,7 +193,7 @@ class Payload:
     def _finish(self) -> None:
         trailers: Mapping[str, str] = {} if self._chunks is None else self._chunks.end()
         if self._size is not None and self._count != self._size:
-            raise S3Error("IncompleteBody", f"{self._count} bytes came of {self._size}.")
+            raise S3Error("IncompleteBody", f"The body has {self._count} bytes, but {self._size} were declared.")
         if self._body_hash is not None and self._body_hash.hexdigest() != self._sha256:
             raise S3Error("XAmzContentSHA256Mismatch")
         stated = checksums.in_trailers(trailers, self._trailing) or self._stated
@@ -202,7 +202,7 @@ class Payload:
         found = checksums.text(self._hasher.digest())
         if found != stated.value:
             raise S3Error(
-                "BadDigest", f"The {stated.algorithm.upper()} of what arrived is {found}, not {stated.value}."
+                "BadDigest", f"The {stated.algorithm.upper()} of the received body is {found}, not {stated.value}."
             )
         self.checksum = stated
 
@@ -257,7 +257,7 @@ class Chunks:
         self._left -= count
         if not self._left:
             if self._source.readline(2) != b"\r\n":
-                raise S3Error("IncompleteBody", "A chunk of the body does not end where it says.")
+                raise S3Error("IncompleteBody", "A chunk of the body does not match its declared size.")
             self._check()
         return count
 
@@ -265,7 +265,7 @@ class Chunks:
         """The head of the next chunk."""
         match = _CHUNK.fullmatch(self._source.readline(_LINE_BYTES_MAX))
         if match is None:
-            raise S3Error("IncompleteBody", "Where a chunk of the body should begin, none does.")
+            raise S3Error("IncompleteBody", "A chunk header of the body is missing or malformed.")
         self._left = int(match[1], 16)
         self._signature = (match[2] or b"").decode()
         if self._signer is not None:
@@ -285,7 +285,7 @@ class Chunks:
             if not self._left:
                 self._begin()
             if not self._is_last:
-                raise S3Error("IncompleteBody", "The body is longer than x-amz-decoded-content-length says.")
+                raise S3Error("IncompleteBody", "The body is longer than x-amz-decoded-content-length.")
         found: dict[str, str] = {}
         signed = b""
         for _ in range(_TRAILER_LINES_MAX):
@@ -296,7 +296,7 @@ class Chunks:
                 if line and is_unsigned:
                     continue  # Some have an empty line before the signature.
                 if is_unsigned:
-                    raise S3Error("SignatureDoesNotMatch", "What comes behind the body is not signed.")
+                    raise S3Error("SignatureDoesNotMatch", "The trailers are not signed.")
                 return found
             name, _, value = text.decode("latin-1").partition(":")
             name, value = name.strip().lower(), value.strip()
@@ -309,4 +309,4 @@ class Chunks:
             else:
                 found[name] = value
                 signed += f"{name}:{value}\n".encode("latin-1")
-        raise S3Error("InvalidRequest", "Too much comes behind the body.")
+        raise S3Error("InvalidRequest", "The body has too many trailers.")

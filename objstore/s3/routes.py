@@ -42,7 +42,7 @@ _OPERATIONS = {route: operation for table in TABLES for route, operation in tabl
 _REFUSED = {
     "HTTP_X_AMZ_MFA": "multi-factor authentication",
     "HTTP_X_AMZ_RENAME_SOURCE": "RenameObject",
-    "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "a redirection of an object",
+    "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "website redirects of objects",
     "HTTP_X_AMZ_WRITE_OFFSET_BYTES": "appending to an object",
     **{
         f"HTTP_X_AMZ_{name}": "object lock"
@@ -54,13 +54,13 @@ _REFUSED = {
             "OBJECT_LOCK_RETAIN_UNTIL_DATE",
         )
     },
-    "HTTP_X_AMZ_IF_MATCH_INITIATED_TIME": "a condition on the time of an upload",
+    "HTTP_X_AMZ_IF_MATCH_INITIATED_TIME": "conditions on the initiation time of an upload",
     **{
-        f"HTTP_X_AMZ_CHECKSUM_{name}": "a checksum of this kind"
+        f"HTTP_X_AMZ_CHECKSUM_{name}": "this checksum algorithm"
         for name in ("MD5", "SHA512", "XXHASH3", "XXHASH64", "XXHASH128")
     },
     **{
-        f"HTTP_X_AMZ_{name}": "encryption by request"
+        f"HTTP_X_AMZ_{name}": "the server-side encryption headers"
         for name in (
             "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_ALGORITHM",
             "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_KEY",
@@ -87,14 +87,14 @@ def operation_of(method: str, target: Target, query: Mapping[str, str]) -> Opera
     """Raises S3Error for what is not served."""
     asked = [name for name in query if name in SUBRESOURCES] if query else []
     if len(asked) > 1:
-        raise S3Error("InvalidArgument", f"Conflicting query string parameters: {', '.join(sorted(asked))}")
+        raise S3Error("InvalidArgument", f"These subresources cannot be combined: {', '.join(sorted(asked))}.")
     what = asked[0] if asked else ""
     found = _OPERATIONS.get((method, level(target), what))
     if found is not None:
         return found
     if what:
-        raise unserved(f"{method} of ?{what}")
-    raise S3Error("MethodNotAllowed", f"{method} cannot be done here.", {"Method": method})
+        raise unserved(f"{method} ?{what}")
+    raise S3Error("MethodNotAllowed", f"This resource does not support {method}.", {"Method": method})
 
 
 def check_headers(environ: Environ) -> None:

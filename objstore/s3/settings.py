@@ -14,12 +14,19 @@ def _urls_or_boolean(value: str) -> bool | Literal["urls"]:
 
 @dataclass(frozen=True)
 class S3Settings(Settings):
-    enabled: bool = setting("yes", boolean, "Serve S3 clients; off: such requests are answered as any other path is.")
-    storage_domain: tuple[str, ...] = setting(
-        "localhost", names, "Domains whose subdomains name buckets: photos.s3.example.com with s3.example.com."
+    enabled: bool = setting(
+        "yes", boolean, "Whether to serve the S3 API. If off, its requests get no special handling."
     )
-    location: str = setting("us-east-1", text, "The region that buckets are in.")
-    check_region: bool = setting("no", boolean, "Refuse signatures of another region than `location`.")
+    storage_domain: tuple[str, ...] = setting(
+        "localhost",
+        names,
+        "Domains for virtual-hosted addressing. With s3.example.com, the host photos.s3.example.com is the bucket "
+        "photos.",
+    )
+    location: str = setting("us-east-1", text, "The region that is reported for all buckets.")
+    check_region: bool = setting(
+        "no", boolean, "Whether to refuse requests that are signed for a region other than `location`."
+    )
     allow_signature_v2: bool | Literal["urls"] = setting(
         "urls",
         Kind(_urls_or_boolean, "urls, yes or no"),
@@ -27,21 +34,32 @@ class S3Settings(Settings):
         "URLs, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization header. no: nowhere.",
     )
     allowable_clock_skew: int = setting(
-        "900", number(1), "Seconds by which the clocks of clients may differ from this server's."
+        "900", number(1), "The maximum difference between a client's clock and the server's, in seconds."
     )
     aws_bucket_defaults: bool = setting(
         "no",
         boolean,
-        "New buckets as AWS makes them: public access blocked, and no ACLs (BucketOwnerEnforced). Most tools that set "
-        "ACLs expect to be allowed to.",
+        "Whether new buckets get AWS's defaults: public access is blocked and ACLs are disabled (BucketOwnerEnforced). "
+        "Most tools that set ACLs expect them to be enabled.",
     )
     min_segment_size: int = setting(
-        "5242880", number(1), "Bytes that a part of an upload has at least, but for the last.", advanced=True
+        "5242880",
+        number(1),
+        "The minimum size in bytes of every part of a multipart upload except the last.",
+        advanced=True,
     )
-    max_upload_part_num: int = setting("10000", number(1, 10000), "Parts of an upload at most.", advanced=True)
-    max_parts_listing: int = setting("1000", number(1, 10000), "Parts of a page of ListParts at most.", advanced=True)
-    max_bucket_listing: int = setting("1000", number(1, 10000), "Keys of a page at most.", advanced=True)
-    max_multi_delete_objects: int = setting("1000", number(1), "Keys of one DeleteObjects at most.", advanced=True)
+    max_upload_part_num: int = setting(
+        "10000", number(1, 10000), "The maximum number of parts in a multipart upload.", advanced=True
+    )
+    max_parts_listing: int = setting(
+        "1000", number(1, 10000), "The maximum number of parts in one ListParts response.", advanced=True
+    )
+    max_bucket_listing: int = setting(
+        "1000", number(1, 10000), "The maximum number of keys in one page of a bucket listing.", advanced=True
+    )
+    max_multi_delete_objects: int = setting(
+        "1000", number(1), "The maximum number of keys in one DeleteObjects request.", advanced=True
+    )
     multi_delete_concurrency: int = setting(
-        "32", number(1, 100), "How many of them are deleted at a time.", advanced=True
+        "32", number(1, 100), "How many keys of a DeleteObjects request are deleted concurrently.", advanced=True
     )

@@ -42,7 +42,7 @@ def claim_of_header(authorization: str) -> Claim:
     """Raises S3Error."""
     key_id, colon, found = authorization.removeprefix(PREFIX).strip().rpartition(":")
     if not (colon and key_id and found):
-        raise S3Error("InvalidArgument", "Expected Authorization: AWS KEY:SIGNATURE.")
+        raise S3Error("InvalidArgument", "The Authorization header must have the form AWS KEY:SIGNATURE.")
     return Claim(key_id, found)
 
 

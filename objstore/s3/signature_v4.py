@@ -55,7 +55,7 @@ def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str
     found, _, rest = found.partition(",")
     credential, signed_headers = _said(said + rest)
     if not found:
-        raise S3Error("AuthorizationHeaderMalformed", "Signature is missing.")
+        raise S3Error("AuthorizationHeaderMalformed", "Signature is missing from the Authorization header.")
     stamp = environ.get("HTTP_X_AMZ_DATE") or _stamp_of_date(environ.get("HTTP_DATE", ""))
     return _claim(credential, signed_headers, found.strip(), stamp, None, service)
 
@@ -73,7 +73,7 @@ def _said(text: str) -> tuple[str, str]:
             raise S3Error("AuthorizationHeaderMalformed", f"Expected Name=value, not {item.strip()[:80]!r}.")
     for name in ("Credential", "SignedHeaders"):
         if not parameters.get(name):
-            raise S3Error("AuthorizationHeaderMalformed", f"{name} is missing.")
+            raise S3Error("AuthorizationHeaderMalformed", f"{name} is missing from the Authorization header.")
     return parameters["Credential"], parameters["SignedHeaders"].lower()
 
 
@@ -83,7 +83,7 @@ def claim_of_query(query: Mapping[str, str]) -> Claim:
     parameters = {name: wsgi_of(value) for name, value in query.items() if name.startswith("X-Amz-")}
     for name in ("X-Amz-Credential", "X-Amz-SignedHeaders", "X-Amz-Signature", "X-Amz-Date", "X-Amz-Expires"):
         if not parameters.get(name):
-            raise S3Error("AuthorizationQueryParametersError", f"{name} is missing.")
+            raise S3Error("AuthorizationQueryParametersError", f"{name} is missing from the signed URL.")
     if parameters.get("X-Amz-Algorithm") != ALGORITHM:
         raise S3Error("AuthorizationQueryParametersError", f"X-Amz-Algorithm must be {ALGORITHM}.")
     lifetime = _is_number(parameters["X-Amz-Expires"])
@@ -105,12 +105,12 @@ def _claim(
     # The id itself may have a slash; the other four have none.
     parts = credential.rsplit("/", 4)
     if len(parts) != 5 or parts[3:] != [service, "aws4_request"]:
-        raise S3Error(code, f"Expected a credential KEY/YYYYMMDD/REGION/{service}/aws4_request.")
+        raise S3Error(code, f"The credential must have the form KEY/YYYYMMDD/REGION/{service}/aws4_request.")
     key_id, date, region = parts[:3]
     if _STAMP.fullmatch(stamp) is None:
-        raise S3Error("AccessDenied", "The request needs an X-Amz-Date (YYYYMMDDTHHMMSSZ) or a Date.")
+        raise S3Error("AccessDenied", "The request requires an X-Amz-Date (YYYYMMDDTHHMMSSZ) or Date header.")
     if stamp[:8] != date:
-        raise S3Error(code, f"The credential is of {date}, the request of {stamp[:8]}.")
+        raise S3Error(code, f"The credential has the date {date}, but the request has the date {stamp[:8]}.")
     return Claim(key_id, date, region, tuple(signed_headers.split(";")), signature, stamp, lifetime_s, service)
 
 
@@ -131,7 +131,7 @@ def canonical_request(claim: Claim, environ: MutableMapping[str, Any], payload_h
     for key in filter(_must_be_signed, environ):
         # An intermediary could have added an unsigned header (CVE-2026-71191). The query is signed as a whole.
         if key not in signed and key not in merged_keys(environ):
-            raise S3Error("AccessDenied", f"{signed_name(key)} came and is not among the signed headers.")
+            raise S3Error("AccessDenied", f"The header {signed_name(key)} is present but not signed.")
     lines = [f"{name}:{_trimmed(environ.get(key, ''))}\n" for key, name in signed.items()]
     path: str = environ["PATH_INFO"]
     return "\n".join(

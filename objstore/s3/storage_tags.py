@@ -92,7 +92,7 @@ def _sent(call: Call, most: int) -> Tags:
     except (ValueError, RecursionError):
         pairs = None
     if not isinstance(pairs, tuple) or not all(isinstance(value, str) for _, value in pairs):
-        raise BadRequest('Tags are a JSON object of texts: {"project": "moon"}')
+        raise BadRequest('Tags must be a JSON object with string values, such as {"project": "moon"}')
     return checked(pairs, most)
 
 

@@ -88,10 +88,10 @@ def _parameters(body: bytes) -> dict[str, str]:
     try:
         pairs = parse_qsl(body.decode(), keep_blank_values=True, errors="strict")
     except ValueError:
-        raise _invalid("The body has to be a form, in UTF-8.") from None
+        raise _invalid("The body must be a URL-encoded form in UTF-8.") from None
     found = dict(pairs)
     if len(found) != len(pairs):
-        raise _invalid("A parameter is there twice.")
+        raise _invalid("A parameter is given more than once.")
     return found
 
 
@@ -108,18 +108,18 @@ def _operation(action: str, parameters: _Parameters) -> Callable[[AccessKey, _Pa
     """Raises _Refused."""
     found = _OPERATIONS.get(action)
     if found is None:
-        raise _unserved(f"The action {action[:64]!r}")
+        raise _unserved(f"the action {action[:64]!r}")
     if parameters.get("Version") != _VERSION:
         raise _invalid(f"Version must be {_VERSION}.")
     operation, known = found
     others = sorted(name for name, value in parameters.items() if name not in known and name != "Version" and value)
     if others:
-        raise _unserved(f"{others[0][:64]} of {action}")
+        raise _unserved(f"the parameter {others[0][:64]} of {action}")
     return operation
 
 
 def _unserved(what: str) -> _Refused:
-    return _Refused("NotImplemented", f"{what} is not served by this store.", HTTPStatus.NOT_IMPLEMENTED)
+    return _Refused("NotImplemented", f"This store does not support {what}.", HTTPStatus.NOT_IMPLEMENTED)
 
 
 def _invalid(why: str) -> _Refused:
@@ -145,14 +145,14 @@ def _assume_role(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields
     role, name, policy = (parameters.get(each, "") for each in ("RoleArn", "RoleSessionName", "Policy"))
     # MinIO's SDKs name neither unless they are told to, and there is but one role to mean.
     if name and _SESSION_NAME.fullmatch(name) is None:
-        raise _invalid("RoleSessionName must have 2 to 64 letters, digits and characters of _+=,.@-")
+        raise _invalid("RoleSessionName must consist of 2 to 64 letters, digits or the characters _+=,.@-")
     lasts_s = _duration(parameters, _ROLE_S, _ROLE_MAX_S)
     own = arn_of(key.user, "role")
     if role and role != own:
-        why = f"{arn_of(key.user)} may not take on the role {role[:256]}, but only {own}."
+        why = f"{arn_of(key.user)} cannot assume the role {role[:256]}. The only available role is {own}."
         raise _Refused("AccessDenied", why, HTTPStatus.FORBIDDEN)
     if len(policy) > _POLICY_CHARACTERS_MAX:
-        raise _Refused("PackedPolicyTooLarge", f"Policy may have {_POLICY_CHARACTERS_MAX} characters.")
+        raise _Refused("PackedPolicyTooLarge", f"The policy is longer than {_POLICY_CHARACTERS_MAX} characters.")
     if "Policy" in parameters:
         try:
             read_session_policy(policy)
@@ -170,16 +170,16 @@ def _user_id(key: AccessKey, session_name: str) -> str:
 
 def _check_buyer(key: AccessKey, action: str) -> None:
     if key.session is not None:
-        raise _Refused("AccessDenied", f"Cannot call {action} with session credentials", HTTPStatus.FORBIDDEN)
+        raise _Refused("AccessDenied", f"Temporary credentials cannot be used to call {action}.", HTTPStatus.FORBIDDEN)
     if key.session_key is None:
-        raise _unserved("A temporary key for this one")
+        raise _unserved("temporary credentials for this access key")
 
 
 def _duration(parameters: _Parameters, usual: int, most: int) -> int:
     """Seconds."""
     text = parameters.get("DurationSeconds") or str(usual)
     if not (text.isascii() and text.isdigit() and len(text) < 10 and _SHORTEST_S <= int(text) <= most):
-        raise _invalid(f"DurationSeconds must be {_SHORTEST_S} to {most}.")
+        raise _invalid(f"DurationSeconds must be between {_SHORTEST_S} and {most}.")
     return int(text)
 
 

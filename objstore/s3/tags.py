@@ -36,7 +36,7 @@ def of_document(body: bytes, most: int) -> Tags:
     """The set in a request's document. Raises S3Error."""
     sets = parsed(body, "Tagging").findall("TagSet")
     if len(sets) != 1:
-        raise S3Error("MalformedXML", "Tagging has one TagSet.")
+        raise S3Error("MalformedXML", "Tagging must have exactly one TagSet.")
     return of_element(sets[0], most)
 
 
@@ -46,7 +46,7 @@ def of_element(element: Element, most: int) -> Tags:
     for tag in element:
         keys, values = tag.findall("Key"), tag.findall("Value")
         if tag.tag != "Tag" or len(keys) != 1 or len(values) != 1:
-            raise S3Error("MalformedXML", f"{element.tag} has elements Tag, each with one Key and one Value.")
+            raise S3Error("MalformedXML", f"{element.tag} must contain Tag elements, each with one Key and one Value.")
         pairs.append((keys[0].text or "", values[0].text or ""))
     return checked(pairs, most)
 
@@ -56,7 +56,7 @@ def of_header(text: str) -> Tags:
     try:
         pairs = parse_qsl(text, keep_blank_values=True, errors="strict", max_num_fields=1000)
     except ValueError:
-        raise S3Error("InvalidArgument", "x-amz-tagging is not written as the query of a URL, in UTF-8.") from None
+        raise S3Error("InvalidArgument", "x-amz-tagging must be encoded as a URL query in UTF-8.") from None
     return checked(pairs, OBJECT_TAGS_MAX)
 
 
@@ -65,19 +65,19 @@ def checked(pairs: Iterable[tuple[str, str]], most: int) -> Tags:
     found: dict[str, str] = {}
     for key, value in pairs:
         if not 1 <= len(key) <= _KEY_MAX:
-            raise S3Error("InvalidTag", f"The key of a tag has 1 to {_KEY_MAX} characters.", {"TagKey": key})
+            raise S3Error("InvalidTag", f"A tag key must have 1 to {_KEY_MAX} characters.", {"TagKey": key})
         if len(value) > _VALUE_MAX:
-            raise S3Error("InvalidTag", f"The value of a tag has {_VALUE_MAX} characters at most.", {"TagKey": key})
+            raise S3Error("InvalidTag", f"A tag value can have at most {_VALUE_MAX} characters.", {"TagKey": key})
         if not _is_allowed(key + value):
-            allowed = f"letters, digits, blanks and {' '.join(_SIGNS)}"
-            raise S3Error("InvalidTag", f"A tag may have {allowed}.", {"TagKey": key})
+            allowed = f"letters, digits, spaces and {' '.join(_SIGNS)}"
+            raise S3Error("InvalidTag", f"A tag can contain only {allowed}.", {"TagKey": key})
         if key.lower().startswith(_RESERVED):
-            raise S3Error("InvalidTag", f"Keys that begin with {_RESERVED} are the system's.", {"TagKey": key})
+            raise S3Error("InvalidTag", f"Tag keys that begin with {_RESERVED} are reserved.", {"TagKey": key})
         if key in found:
             raise S3Error("InvalidTag", "Two tags have the same key.", {"TagKey": key})
         found[key] = value
         if len(found) > most:
-            raise S3Error("InvalidTag", f"There may be {most} tags at most.")
+            raise S3Error("InvalidTag", f"At most {most} tags are allowed.")
     return dict(sorted(found.items()))
 
 
@@ -136,6 +136,6 @@ def of_copy(environ: Mapping[str, str], source: Mapping[str, str]) -> dict[str, 
     request; environ keys. source: headers of an answer about it, lower-case names. Raises S3Error."""
     directive = environ.get("HTTP_X_AMZ_TAGGING_DIRECTIVE", "COPY")
     if directive not in ("COPY", "REPLACE"):
-        raise S3Error("InvalidArgument", "x-amz-tagging-directive is COPY or REPLACE.")
+        raise S3Error("InvalidArgument", "x-amz-tagging-directive must be COPY or REPLACE.")
     wanted = load(source) if directive == "COPY" else of_header(environ.get("HTTP_X_AMZ_TAGGING", ""))
     return {environ_key(name): value for name, value in stored(wanted, source).items()}

@@ -50,7 +50,7 @@ def target_of(path: str, bucket_of_host: str | None) -> Target:
     try:
         text = text_of(path).removeprefix("/")
     except InvalidName:
-        raise S3Error("InvalidURI", "The path is not UTF-8.") from None
+        raise S3Error("InvalidURI", "The path is not valid UTF-8.") from None
     if bucket_of_host is None:
         bucket, _, key = text.partition("/")
     else:
@@ -58,7 +58,7 @@ def target_of(path: str, bucket_of_host: str | None) -> Target:
     if len(key.encode("utf-8", "surrogateescape")) > KEY_BYTES_MAX:
         raise S3Error("KeyTooLongError")
     if "\0" in text:
-        raise S3Error("InvalidURI", "No name may have a NUL.")
+        raise S3Error("InvalidURI", "Bucket names and keys must not contain a NUL character.")
     return Target(bucket or None, key or None)
 
 
@@ -90,7 +90,10 @@ def is_bucket_name(name: str) -> bool:
 def check_new_bucket(name: str) -> None:
     """Raises S3Error for a name that no new bucket may have."""
     if is_taken(name):
-        raise S3Error("InvalidBucketName", f"{name!r} begins other paths of this store; choose another name.")
+        raise S3Error("InvalidBucketName", f"The bucket name {name!r} is reserved. Choose a different name.")
     if not is_bucket_name(name):
-        why = "3 to 63 characters a-z, 0-9, '-' and '.', and a letter or digit at both ends of each part between dots"
-        raise S3Error("InvalidBucketName", f"{name!r} cannot name a bucket. It may have {why}.")
+        why = (
+            "Use 3 to 63 lower-case letters, digits, hyphens and dots. "
+            "Each label between dots must begin and end with a letter or digit."
+        )
+        raise S3Error("InvalidBucketName", f"{name!r} is not a valid bucket name. {why}")

@@ -45,11 +45,11 @@ def switch(call: Call) -> Response:
     if state is None:
         raise S3Error("IllegalVersioningConfigurationException")
     if state not in _STATES:
-        raise S3Error("MalformedXML", f"Status is Enabled or Suspended, not {state[:64]!r}.")
+        raise S3Error("MalformedXML", f"Status must be Enabled or Suspended, not {state[:64]!r}.")
     answer = call.ask("POST", headers={_ENABLED: _STATES[state]})
     if answer.status == HTTPStatus.PRECONDITION_FAILED:
         answer.discard()
-        raise unserved("Versioning")
+        raise unserved("versioning")
     if not answer.is_success:
         raise call.failure(answer)
     answer.discard()
@@ -60,9 +60,9 @@ def list_versions(call: Call) -> Response:
     query = call.query
     key_marker, id_marker = query.get("key-marker", ""), query.get("version-id-marker")
     if id_marker is not None and not key_marker:
-        raise S3Error("InvalidArgument", "A version-id marker cannot be specified without a key marker.")
+        raise S3Error("InvalidArgument", "version-id-marker requires key-marker.")
     if id_marker == "":
-        raise S3Error("InvalidArgument", "A version-id marker cannot be empty.")
+        raise S3Error("InvalidArgument", "version-id-marker must not be empty.")
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     most = limit_of(call, "max-keys", call.settings.max_bucket_listing)
     is_encoded = is_url_encoded(call)
@@ -103,7 +103,7 @@ def _rows(call: Call, limit: int, prefix: str, **others: str) -> list[Row]:
     answer = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.TAKES_ROWS: True})
     if answer.status == HTTPStatus.BAD_REQUEST:
         answer.discard()
-        raise S3Error("InvalidArgument", "Invalid version id specified")
+        raise S3Error("InvalidArgument", "The version id is not valid.")
     if not answer.is_success:
         raise call.failure(answer)
     try:

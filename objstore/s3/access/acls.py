@@ -82,7 +82,7 @@ def _wanted(call: Call, current: Grants, access: BucketAccess, canned: frozenset
     grants = of_headers(call, owner, call.owner, canned, current)
     if grants is None:
         if not body:
-            raise S3Error("MissingSecurityHeader", "Say the ACL by x-amz-acl, by grants, or by a document.")
+            raise S3Error("MissingSecurityHeader", "Specify the ACL in x-amz-acl, x-amz-grant-* or the body.")
         grants = of_document(body, owner)
         check_grantees(call, grants, current)
     elif body:

@@ -32,7 +32,7 @@ def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]
     owner = call.signed.key.owner
     ownership = call.environ.get(_OWNERSHIP, "")
     if ownership and ownership not in OWNERSHIPS:
-        raise S3Error("InvalidArgument", f"x-amz-object-ownership is one of {', '.join(OWNERSHIPS)}.")
+        raise S3Error("InvalidArgument", f"x-amz-object-ownership must be one of {', '.join(OWNERSHIPS)}.")
     values = dict(sysmeta)
     if call.settings.aws_bucket_defaults:
         ownership = ownership or ENFORCED

@@ -20,12 +20,12 @@ def put(call: Call) -> Response:
     info = authorized_info(call)
     body = call.body()
     if len(body) > POLICY_BYTES_MAX:
-        raise S3Error("MalformedPolicy", f"A policy may have {POLICY_BYTES_MAX} bytes.")
+        raise S3Error("MalformedPolicy", f"The policy exceeds the limit of {POLICY_BYTES_MAX} bytes.")
     try:
         text = body.decode()
         policy = read_policy(text, call.bucket)
     except UnicodeDecodeError:
-        raise S3Error("MalformedPolicy", "The policy is not UTF-8.") from None
+        raise S3Error("MalformedPolicy", "The policy is not valid UTF-8.") from None
     except BadRequest as error:
         raise S3Error("MalformedPolicy", error.reason) from None
     _check_denied_accounts(call, policy)
@@ -50,7 +50,7 @@ def get(call: Call) -> Response:
     try:
         text = joined(POLICY, authorized_info(call).sysmeta)
     except ValueError:
-        raise S3Error("InternalError", "The stored policy is damaged; put it again, or delete it.") from None
+        raise S3Error("InternalError", "The stored policy is damaged. Upload it again or delete it.") from None
     if text is None:
         raise _no_policy(call)
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, text.encode())

@@ -46,7 +46,7 @@ def of_headers(
     given = [(key, permission) for key, permission in _GRANTS.items() if key in call.environ]
     if name is not None:
         if given:
-            raise S3Error("InvalidRequest", "Specifying both Canned ACLs and Header Grants is not allowed")
+            raise S3Error("InvalidRequest", "x-amz-acl cannot be combined with x-amz-grant-* headers.")
         if name not in canned:
             raise S3Error("InvalidArgument", fields={"ArgumentName": "x-amz-acl", "ArgumentValue": name[:128]})
         return Grants.canned(name, owner, bucket_owner)
@@ -89,7 +89,7 @@ def _grantees(header: str) -> Iterator[str]:
     while at < len(header):
         found = _GRANTEE.match(header, at)
         if found is None or (found.end() < len(header) and header[found.end()] != ","):
-            raise S3Error("InvalidArgument", 'Grantees are written as id="…", uri="…", separated by commas.')
+            raise S3Error("InvalidArgument", 'Write each grantee as id="…" or uri="…", separated by commas.')
         kind, value = found[1], found[2] or found[3] or ""
         yield _grantee(kind, value.encode("latin-1", "replace").decode("utf-8", "replace"))
         at = found.end() + 1
@@ -113,7 +113,7 @@ def of_document(body: bytes, owner: str) -> Grants:
     root = parsed(body, "AccessControlPolicy")
     stated = root.find("Owner")
     if stated is not None and text_in(stated, "ID") != owner:
-        raise S3Error("AccessDenied", "An ACL cannot change who the owner is.")
+        raise S3Error("AccessDenied", "An ACL cannot change the owner.")
     listed = root.find("AccessControlList")
     if listed is None:
         raise S3Error("MalformedACLError")
@@ -133,7 +133,7 @@ def _grant(content: Element) -> Grant:
 
 def _checked(grants: Grants) -> Grants:
     if len(grants.grants) > GRANTS_MAX or len(grants.dump()) > STORED_CHARACTERS_MAX:
-        raise S3Error("InvalidRequest", f"An ACL may have {GRANTS_MAX} grants.")
+        raise S3Error("InvalidRequest", f"The ACL is too large. It can have at most {GRANTS_MAX} grants.")
     return grants
 
 

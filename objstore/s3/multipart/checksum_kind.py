@@ -43,14 +43,14 @@ class ChecksumKind:
         type_: str = environ.get("HTTP_X_AMZ_CHECKSUM_TYPE", "").upper()
         if not named:
             if type_:
-                raise S3Error("InvalidRequest", "x-amz-checksum-type needs x-amz-checksum-algorithm.")
+                raise S3Error("InvalidRequest", "x-amz-checksum-type requires x-amz-checksum-algorithm.")
             return cls()
         algorithm = named.lower()
         if algorithm not in _TYPES:
-            raise S3Error("InvalidRequest", f"x-amz-checksum-algorithm is one of {', '.join(_TYPES).upper()}.")
+            raise S3Error("InvalidRequest", f"x-amz-checksum-algorithm must be one of {', '.join(_TYPES).upper()}.")
         possible = _TYPES[algorithm]
         if type_ and type_ not in possible:
-            raise S3Error("InvalidRequest", f"A checksum of {algorithm.upper()} cannot be {type_[:20]}.")
+            raise S3Error("InvalidRequest", f"{algorithm.upper()} does not support the checksum type {type_[:20]}.")
         return cls(algorithm, type_ or possible[0], is_chosen=True)
 
     @property

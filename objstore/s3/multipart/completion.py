@@ -102,16 +102,16 @@ def wanted_parts(root: Element) -> list[Wanted]:
     for element in root.findall("Part"):
         number, etag = text_in(element, "PartNumber") or "", text_in(element, "ETag")
         if not (number.isascii() and number.isdigit()) or etag is None:
-            raise S3Error("MalformedXML", "Each Part has a PartNumber and an ETag.")
+            raise S3Error("MalformedXML", "Every Part element must have a PartNumber and an ETag.")
         said = {name: text_in(element, f"Checksum{name.upper()}") for name in checksums.SIZES}
         values = {name: value for name, value in said.items() if value}
         found.append(Wanted(int("0" + number.lstrip("0")[:9]), etag.strip('"').lower(), values))
         if len(found) > PART_NUMBER_MAX:
-            raise S3Error("InvalidArgument", f"An upload has {PART_NUMBER_MAX} parts at most.")
+            raise S3Error("InvalidArgument", f"An upload can have at most {PART_NUMBER_MAX} parts.")
         if len(found) > 1 and found[-1].number <= found[-2].number:
             raise S3Error("InvalidPartOrder")
     if not found:
-        raise S3Error("MalformedXML", "Expected at least one Part.")
+        raise S3Error("MalformedXML", "The request must list at least one Part.")
     return found
 
 
@@ -121,10 +121,10 @@ def _found(upload: Upload, wanted: Wanted, known: Part | None) -> Part:
     if part is None or part.etag != wanted.etag:
         part = upload.part(wanted.number)
     if part is None or part.etag != wanted.etag:
-        raise _invalid(wanted, "it is missing, or has another ETag")
+        raise _invalid(wanted, "it is missing, or its ETag does not match")
     checksum = part.checksum
     if checksum is not None and wanted.checksums.get(checksum.algorithm, checksum.value) != checksum.value:
-        raise _invalid(wanted, f"its {checksum.algorithm.upper()} is another one")
+        raise _invalid(wanted, f"its {checksum.algorithm.upper()} checksum does not match")
     return part
 
 
@@ -143,14 +143,14 @@ def _check_sizes(call: Call, parts: Sequence[Part]) -> None:
     said = call.environ.get(_OBJECT_SIZE)
     size = sum(part.size for part in parts)
     if said is not None and said != str(size):
-        raise S3Error("InvalidRequest", f"The parts have {size} bytes, x-amz-mp-object-size says {said[:20]}.")
+        raise S3Error("InvalidRequest", f"The parts total {size} bytes, but x-amz-mp-object-size is {said[:20]}.")
 
 
 def _check_checksum(call: Call, kind: ChecksumKind | None, found: Checksum | None) -> None:
     """What the client says of the whole object. Raises S3Error."""
     type_ = call.environ.get("HTTP_X_AMZ_CHECKSUM_TYPE")
     if kind is not None and kind.is_chosen and type_ not in (None, kind.type):
-        raise S3Error("InvalidRequest", f"The upload was begun for a checksum that is {kind.type}.")
+        raise S3Error("InvalidRequest", f"The upload was created with the checksum type {kind.type}.")
     for algorithm in checksums.SIZES:
         said: str | None = call.header(checksums.HEADER + algorithm)
         if said is None:

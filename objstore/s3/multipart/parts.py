@@ -48,7 +48,7 @@ def put(call: Call) -> Response:
         call.payload = Payload(call.environ["wsgi.input"])
     stated = call.payload.algorithm
     if kind is not None and kind.is_chosen and stated not in (None, kind.algorithm):
-        why = f"This upload takes checksums of {kind.algorithm.upper()}, not of {str(stated).upper()}."
+        why = f"This upload uses the checksum algorithm {kind.algorithm.upper()}, not {str(stated).upper()}."
         raise S3Error("InvalidRequest", why)
     md5 = checksums.md5_of_header(call.environ)
     _, etag = _stored(call, upload, number, call.payload, kind, {} if md5 is None else {"HTTP_ETAG": md5})
@@ -64,7 +64,7 @@ def _number(call: Call) -> int:
     text = call.query.get("partNumber", "")
     is_number = text.isascii() and text.isdigit() and len(text) < 10
     if not is_number or not 1 <= int(text) <= call.settings.max_upload_part_num:
-        why = f"Part number must be an integer between 1 and {call.settings.max_upload_part_num}, inclusive"
+        why = f"partNumber must be an integer from 1 to {call.settings.max_upload_part_num}."
         raise S3Error("InvalidArgument", why, {"ArgumentName": "partNumber", "ArgumentValue": text[:80]})
     return int(text)
 
@@ -157,13 +157,13 @@ def _span(call: Call, size: int) -> Span:
     else:
         match = _RANGE(text)
         if match is None or int(match[1]) > int(match[2]):
-            why = "The x-amz-copy-source-range value must be of the form bytes=first-last."
+            why = "x-amz-copy-source-range must have the form bytes=first-last."
             raise S3Error("InvalidArgument", why, {"ArgumentName": "x-amz-copy-source-range"})
         span = Span(int(match[1]), int(match[2]) + 1)
         if span.stop > size:
-            raise S3Error("InvalidRange", f"The source has {size} bytes.")
+            raise S3Error("InvalidRange", f"The range ends beyond the source, which has {size} bytes.")
     if span.size > COPY_BYTES_MAX:
-        raise S3Error("InvalidRequest", "A part has 5 GiB at most.")
+        raise S3Error("InvalidRequest", "A part cannot be larger than 5 GiB.")
     return span
 
 
