@@ -45,7 +45,7 @@ def test_bad_syntax_is_refused(text):
     ["* .rlistings", "*;.rlistings", "-.bad.com .rlistings", "http://a.b", "a.b:8080", "a.b/", "'a.b'", '-"a.b"'],
 )
 def test_a_referrer_that_no_host_could_match_is_refused(host):
-    with pytest.raises(BadRequest, match="is no host or domain"):
+    with pytest.raises(BadRequest, match="is not a host or domain"):
         clean(f".r:{host}", for_writing=False)
 
 

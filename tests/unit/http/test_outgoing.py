@@ -452,10 +452,10 @@ def test_a_forward_proxy_gets_plain_requests_with_the_whole_url():
 @pytest.mark.parametrize(
     ("said", "why"),
     [
-        (b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n", "refuses a tunnel to far.example:443: 403"),
-        (b"HTTP/1.1 200 OK\r\n\r\nsurprise", "said something before"),
+        (b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n", "refused a tunnel to far.example:443: 403"),
+        (b"HTTP/1.1 200 OK\r\n\r\nsurprise", "sent unexpected data before"),
         (b"SSH-2.0-x\r\n\r\n", "not HTTP"),
-        (b"", "closed before it answered"),
+        (b"", "closed the connection without a response"),
     ],
 )
 def test_a_forward_proxy_that_does_not_make_a_tunnel_is_named(said, why):

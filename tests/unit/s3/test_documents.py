@@ -71,5 +71,5 @@ def test_a_document_over_a_limit_is_refused_with_the_limit(make, allowed, refuse
 def test_the_largest_document_is_read_and_no_larger_one():
     part = "<Part><PartNumber>1</PartNumber><ETag>a</ETag>{}</Part>".format("<ChecksumCRC32>a</ChecksumCRC32>" * 5)
     assert len(parsed(f"<D>{part * 10_000}</D>".encode(), "D")) == 10_000
-    with bounds.a_second(), pytest.raises(S3Error, match="more elements"):
+    with bounds.a_second(), pytest.raises(S3Error, match="more than 125000 elements"):
         parsed(f"<D>{'<a/>' * 1_000_000}</D>".encode(), "D")

@@ -77,7 +77,7 @@ def test_a_catalog_without_it_is_told(barbican, options, catalog):
         ({"key_id": "../../admin"}, "expected the UUID at the end of its reference"),
         ({"key_id": SHORT}, "a key of 32 bytes or more"),
         ({"password": "planted-wrong"}, "our user or password is wrong"),
-        ({"auth_endpoint": "http://user:planted@127.0.0.1"}, "a user name or password may not stand in it"),
+        ({"auth_endpoint": "http://user:planted@127.0.0.1"}, "the URL must not contain a user name or password"),
         ({"auth_endpoint": ""}, "key_id"),
         ({"cafile": "/nowhere"}, "/nowhere"),
     ],
