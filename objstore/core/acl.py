@@ -1,8 +1,12 @@
-"""Access control lists: v1 of containers (a comma list) and v2 of accounts (JSON). Pure rules, no requests.
+"""The ACLs of the Swift API: version 1 for containers and version 2 for accounts. The module is pure.
 
-A v1 list is text: `account`, `account:user` and other group names; `.r:host`, `.r:.domain`, `.r:*` and `.r:-host` for
-referrers, of which the last that matches decides; `.rlistings` lets those referrers list too. It is cleaned when it is
-set, and stored and shown in that form. Referrers may only read.
+A container ACL is a comma-separated list of these entries:
+
+    account, account:user, or another group name    grants access to those users
+    .r:host, .r:.domain, .r:*, .r:-host             grants or denies reads by referrer; the last match decides
+    .rlistings                                      lets those referrers list the container as well
+
+The list is normalized when it is set, and is stored and shown in that form. An account ACL is JSON.
 """
 
 from __future__ import annotations
@@ -22,14 +26,14 @@ ADMIN, READ_WRITE, READ_ONLY = "admin", "read-write", "read-only"
 _LEVELS = (ADMIN, READ_WRITE, READ_ONLY)
 _REFERRER_SPELLINGS = frozenset({".r", ".ref", ".referer", ".referrer"})
 _UNKNOWN_HOST = "unknown"
-_NO_HOST = re.compile(r"[\s;/\"']|\A[^:]*:[^:]*\Z")
-"""What people write beside a host name: other separators and quotation marks, a scheme, a port. Such a rule would never
-apply, and so forbid nothing."""
+_INVALID_HOST = re.compile(r"[\s;/\"']|\A[^:]*:[^:]*\Z")
+"""Matches common mistakes in a host name: other separators, quotation marks, a scheme or a port. Such a rule would
+never match, so a negated one would forbid nothing."""
 
 
 @dataclass(frozen=True, slots=True)
 class ContainerAcl:
-    """A parsed v1 list. referrers are in order, without `.r:`; groups is everything else."""
+    """A parsed container ACL. referrers holds the `.r:` entries in order, without that prefix, and groups the rest."""
 
     referrers: tuple[str, ...] = ()
     groups: frozenset[str] = frozenset()
@@ -42,12 +46,15 @@ class ContainerAcl:
         return self.admitting_rule(referrer) != ""
 
     def admitting_rule(self, referrer: str | None) -> str:
-        """The entry without `.r:` that lets a referrer in, '' for none."""
+        """Returns the entry, without `.r:`, that admits a referrer, or '' if none does."""
         return admitting_rule(referrer, self.referrers) if self.referrers else ""
 
 
 def clean(text: str, *, for_writing: bool) -> str:
-    """The stored form of a v1 list: no blanks, no empty entries, one spelling of referrers. Raises BadRequest."""
+    """Returns the stored form of a container ACL. Raises BadRequest.
+
+    The stored form has no surrounding spaces, no empty entries, and one spelling for referrers.
+    """
     entries = (entry.strip() for entry in text.split(","))
     return ",".join(_clean_entry(entry, for_writing) for entry in entries if entry)
 
@@ -62,12 +69,12 @@ def _clean_entry(entry: str, for_writing: bool) -> str:
         raise BadRequest(f"Referrers not allowed in write ACL: {entry!r}")
     negation = "-" if value.startswith("-") else ""
     host = value.removeprefix("-").strip()
-    if _NO_HOST.search(host):
+    if _INVALID_HOST.search(host):
         raise BadRequest(f"{value!r} is not a host or domain in ACL: {entry!r}; entries are separated by commas")
     if host.startswith("*") and host != "*":
         host = host[1:]
         if host.startswith(("*", "-")):
-            # One character less would make everybody, or nobody, of what is no host.
+            # Without its first star, this invalid host would turn into a wildcard or a negation.
             raise BadRequest(f"{value!r} is not a host or domain in ACL: {entry!r}")
     if not host or host == ".":
         raise BadRequest(f"No host/domain value after referrer designation in ACL: {entry!r}")
@@ -76,7 +83,7 @@ def _clean_entry(entry: str, for_writing: bool) -> str:
 
 @lru_cache(maxsize=1024)
 def parse(text: str | None) -> ContainerAcl:
-    """A cleaned v1 list; None and '' allow nothing."""
+    """Parses a container ACL in its stored form. None and '' allow nothing."""
     if not text:
         return ContainerAcl()
     entries = text.split(",")
@@ -87,12 +94,12 @@ def parse(text: str | None) -> ContainerAcl:
 
 
 def referrer_allowed(referrer: str | None, rules: Iterable[str]) -> bool:
-    """Whether the host of a Referer header may read."""
+    """Returns whether the rules allow reads for the host in a Referer header."""
     return admitting_rule(referrer, rules) != ""
 
 
 def admitting_rule(referrer: str | None, rules: Iterable[str]) -> str:
-    """The rule by which the host of a Referer header may read, '' for none; the last that speaks of it decides."""
+    """Returns the rule that allows reads for the host in a Referer header, or ''. The last matching rule decides."""
     host = _host_of(referrer)
     admitting = ""
     for rule in rules:
@@ -111,18 +118,21 @@ def _host_of(referrer: str | None) -> str:
 
 @dataclass(frozen=True, slots=True)
 class AccountAcl:
-    """A parsed v2 list: who may administer, write and read an account. Names are groups of the auth system."""
+    """A parsed account ACL: the groups of the auth system that may administer, write and read the account."""
 
     admin: frozenset[str] = frozenset()
     read_write: frozenset[str] = frozenset()
     read_only: frozenset[str] = frozenset()
 
 
-_NOBODY = AccountAcl()
+_EMPTY_ACCOUNT_ACL = AccountAcl()
 
 
 def clean_account(text: str) -> str:
-    """The stored form of a v2 list: compact JSON, keys sorted; '' when it grants nothing. Raises BadRequest."""
+    """Returns the stored form of an account ACL: compact JSON with sorted keys, or '' if it grants nothing.
+
+    Raises BadRequest.
+    """
     if not text.strip():
         return ""
     levels = {level: names for level, names in _account_levels(text).items() if names}
@@ -131,13 +141,13 @@ def clean_account(text: str) -> str:
 
 @lru_cache(maxsize=1024)
 def parse_account(text: str | None) -> AccountAcl:
-    """A stored v2 list. What cannot be read allows nothing."""
+    """Parses a stored account ACL. A malformed one allows nothing."""
     if not text:
-        return _NOBODY
+        return _EMPTY_ACCOUNT_ACL
     try:
         levels = _account_levels(text)
     except BadRequest:
-        return _NOBODY
+        return _EMPTY_ACCOUNT_ACL
     return AccountAcl(*(frozenset(levels.get(level, ())) for level in _LEVELS))
 
 

@@ -1,12 +1,12 @@
-"""What a bucket's owner has laid down about access, as the container's system metadata holds it. Pure.
+"""A bucket's access settings, as stored in its container's system metadata. The module is pure.
 
-Most containers have none of it; that costs a look at their metadata and nothing else.
+Most containers have none of these items, and finding that out costs only one check of their metadata.
 
-    S3Api-Acl                         the bucket's ACL (grants.py); Swift3-Acl in old clusters
-    Objstore-Policy                   its policy (bucket_policy.py, long_values.py)
-    Objstore-Public-Access-Block      BlockPublicAcls,IgnorePublicAcls,…: those that are on; `-` for none
+    S3Api-Acl                         the bucket's ACL (authz/s3_acl.py); Swift3-Acl in old clusters
+    Objstore-Policy                   its policy (authz/policy/document.py, core/long_values.py)
+    Objstore-Public-Access-Block      the enabled flags, such as BlockPublicAcls,IgnorePublicAcls; `-` for none
     Objstore-Ownership                ObjectWriter, BucketOwnerPreferred or BucketOwnerEnforced
-    Objstore-Object-Acls              true: some object has an ACL of its own
+    Objstore-Object-Acls              `true` if some object has an ACL of its own
 """
 
 from __future__ import annotations
@@ -35,14 +35,19 @@ WRITER, PREFERRED, ENFORCED = "ObjectWriter", "BucketOwnerPreferred", "BucketOwn
 OWNERSHIPS = (WRITER, PREFERRED, ENFORCED)
 
 OBJECT_ACL = "x-object-transient-sysmeta-s3-acl"
-"""Where an object has its ACL, which can change without the object."""
+"""The header with an object's ACL. It is transient sysmeta, so the ACL can change without a new upload."""
 _OTHER_OBJECT_ACLS = ("x-object-sysmeta-s3api-acl", "x-object-sysmeta-swift3-acl")
-"""Where Swift's S3 API keeps it."""
+"""The headers in which Swift's S3 API stores an object's ACL."""
 
 
 @dataclass(frozen=True, slots=True)
 class BucketAccess:
-    """acl: None where none was set. blocks: those of BLOCKS that are on. ownership: '' where none was chosen."""
+    """The access settings of one bucket.
+
+    acl: None if no ACL was set.
+    blocks: The enabled flags of BLOCKS.
+    ownership: '' if none was chosen.
+    """
 
     acl: Grants | None = None
     policy: Policy | None = None
@@ -51,14 +56,15 @@ class BucketAccess:
     has_object_acls: bool = False
 
     def effective(self, grants: Grants | None) -> Grants | None:
-        """What counts of an ACL of this bucket, or of an object in it."""
+        """Returns the part of a bucket's or object's ACL that is in effect under these settings."""
         if grants is None or self.ownership == ENFORCED:
             return None
         return grants.without_public() if IGNORE_PUBLIC_ACLS in self.blocks else grants
 
 
 def bucket_access(sysmeta: Mapping[str, str], bucket: str) -> BucketAccess | None:
-    """sysmeta: of a container, lower-case names without prefix. None: nothing was laid down."""
+    """Returns a container's access settings, or None if it has none. sysmeta has lower-case names without the
+    prefix."""
     if not sysmeta or _KEYS.isdisjoint(sysmeta):
         return None
     found = tuple((name, value) for name, value in sysmeta.items() if value and name.startswith(_PREFIXES))
@@ -77,7 +83,7 @@ def _read(values: tuple[tuple[str, str], ...], bucket: str) -> BucketAccess:
         policy=_policy(found, bucket),
         blocks=frozenset(found.get(BLOCK, "").split(",")) & frozenset(BLOCKS),
         ownership=found.get(OWNERSHIP, ""),
-        # Swift's S3 API gives every bucket an ACL, and does not say whether objects have theirs.
+        # Swift's S3 API gives every bucket an ACL, and does not record whether any object has one.
         has_object_acls=OBJECT_ACLS in found or ACL in found or OLD_ACL in found,
     )
 
@@ -91,6 +97,6 @@ def _policy(found: Mapping[str, str], bucket: str) -> Policy | None:
 
 
 def object_grants(headers: Mapping[str, str]) -> Grants | None:
-    """The ACL of an object by its stored headers; None where it has none of its own."""
+    """Returns the ACL in an object's stored headers, or None if it has none of its own."""
     text = next((value for name in (OBJECT_ACL, *_OTHER_OBJECT_ACLS) if (value := headers.get(name))), None)
     return None if text is None else stored_grants(text)

@@ -1,11 +1,11 @@
-"""Whether other accounts reach a shared container by its name through S3. The server reports it; clients explain it."""
+"""The result of claiming a shared container's name for S3. The server reports it, and clients explain it to users."""
 
 from __future__ import annotations
 
 from enum import Enum
 
 HEADER = "x-objstore-bucket-name"
-"""In the response to a container PUT or POST whose ACL shares the container: the value of a Naming."""
+"""The header that holds a Naming, in the response to a container PUT or POST whose ACL shares the container."""
 
 
 class Naming(Enum):
@@ -15,7 +15,7 @@ class Naming(Enum):
     UNAVAILABLE = "unavailable"
 
     def problem(self, container: str) -> str:
-        """Why S3 clients of other accounts cannot reach the container; "" if they can."""
+        """Explains why S3 clients of other accounts cannot reach the container. Returns "" if they can."""
         return _PROBLEMS.get(self, "").format(name=container)
 
 

@@ -1,14 +1,15 @@
-"""Bucket policies: who may do what to a bucket and its objects, and who may not. Pure.
+"""Parsing and evaluation of bucket policies and session policies. The module is pure.
 
-A policy is JSON of at most 20 KB. Of its statements those count that fit who asks, the action, the resource and the
-conditions. One that denies decides; without any that fits, the policy says nothing and ACLs have the say.
+A policy is JSON of at most 20 KB. A statement applies if it matches the caller, the action, the resource and the
+conditions. An applicable Deny always wins. If no statement applies, the ACLs decide.
 
     {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::test:user/ann"},
      "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}]}
 
-The policy of temporary keys is the same without principals, and for any bucket: it says all that they may do.
+A session policy limits temporary credentials to what it allows. It has no principals and may name any bucket.
 
 A principal is an account (arn:aws:iam::test:root, or its id), one of its users (arn:aws:iam::test:user/ann), or `*`.
+
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/access-policy-language-overview.html
 """
 
@@ -31,17 +32,17 @@ from objstore.core.wildcards import matches
 POLICY_BYTES_MAX = 20_480
 _VERSIONS = ("2008-10-17", "2012-10-17")
 _ELEMENTS = frozenset({"Version", "Id", "Statement"})
-_WHAT = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
-_WHO = frozenset({"Principal", "NotPrincipal"})
+_STATEMENT_FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
+_PRINCIPAL_FIELDS = frozenset({"Principal", "NotPrincipal"})
 _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
 _ROLE_ARN = re.compile(r":(?:assumed-)?role/")
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
-_EVERYBODY = "*"
+_ANY_PRINCIPAL = "*"
 _ACTIONS = OF_OBJECTS | OF_BUCKETS | OF_ACCOUNTS
 _OTHER_PRINCIPAL_TYPES = ("Service", "Federated")
 """AWS's services and identity providers. No caller here is one of them."""
 _NOT_IN_A_NAME = re.compile(r"\A\.|[,\s]|\$\{")
-"""What no name of an account or a user has: the auth filters reserve it, and variables are not expanded there."""
+"""Matches text that no account or user name contains. The auth filters reserve it, and variables are not expanded."""
 _IDENTIFYING_KEYS = frozenset(
     {
         "aws:principalaccount", "aws:principalarn", "aws:principalorgid", "aws:sourceaccount", "aws:sourcearn",
@@ -51,7 +52,7 @@ _IDENTIFYING_KEYS = frozenset(
 )  # fmt: skip
 """A statement for `*` is not public if it requires fixed values of one of these keys."""
 _SHORTEST_PREFIX = {4: 8, 6: 32}
-"""By IP version. AWS treats a larger network as public, unless its addresses are private."""
+"""The shortest prefix length by IP version. AWS treats a larger network as public, unless its addresses are private."""
 _PRIVATE_IPV6 = IPv6Network("fc00::/7")
 ANONYMOUS = "anonymous"
 """The value of aws:PrincipalAccount and aws:userid in a request without credentials."""
@@ -59,9 +60,13 @@ ANONYMOUS = "anonymous"
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """What a policy judges. names: of who asks, the account's and the user's (`account:user`); none for an anonymous
-    client. resource: `bucket` or `bucket/key`; '' for what is about no bucket. is_administrator: returns whether the
-    caller administers the caller's own account."""
+    """The request that a policy evaluates.
+
+    names: The caller's account and user (`account:user`). An anonymous client has no names.
+    resource: `bucket` or `bucket/key`, or '' for an action that concerns no bucket.
+    facts: Returns the values of a condition key.
+    is_administrator: Returns whether the caller administers the caller's own account.
+    """
 
     names: frozenset[str]
     action: str
@@ -71,8 +76,8 @@ class Asked:
 
 
 @dataclass(frozen=True, slots=True)
-class _Choice:
-    """Patterns of which one has to fit, or, by Not…, none may."""
+class _Patterns:
+    """The patterns of an Action or Resource element. One must match, or none if the element is inverted by Not…."""
 
     patterns: tuple[str, ...]
     is_inverted: bool
@@ -80,15 +85,21 @@ class _Choice:
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """name: its Sid, or which of the statements it is. principals: names, `*` for everybody. actions: in lower case.
-    unmatched: the principals, as written, that no caller here can be."""
+    """One statement of a policy.
+
+    name: Its Sid, or else its position in the policy.
+    principals: The names of the principals, with `*` for all callers.
+    is_for_others: Whether the principals come from NotPrincipal.
+    actions: The action patterns, in lower case.
+    unmatched: The principals, as written, that can match no caller here.
+    """
 
     name: str
     allows: bool
     principals: frozenset[str]
     is_for_others: bool
-    actions: _Choice
-    resources: _Choice
+    actions: _Patterns
+    resources: _Patterns
     conditions: tuple[Condition, ...]
     unmatched: tuple[str, ...] = ()
 
@@ -98,27 +109,29 @@ class Statement:
         action = asked.action.lower()
         if any(matches(pattern, action) for pattern in self.actions.patterns) == self.actions.is_inverted:
             return False
-        fact = single(asked.facts)
-        is_there = any(matches(pattern, asked.resource, fact) for pattern in self.resources.patterns)
-        return is_there != self.resources.is_inverted and all(each.holds(asked.facts) for each in self.conditions)
+        lookup = single(asked.facts)
+        matches_resource = any(matches(pattern, asked.resource, lookup) for pattern in self.resources.patterns)
+        return matches_resource != self.resources.is_inverted and all(
+            each.holds(asked.facts) for each in self.conditions
+        )
 
-    def _applies_to_caller(self, asked: Asked) -> bool:
-        if _EVERYBODY in self.principals:
+    def _applies_to_caller(self, request: Asked) -> bool:
+        if _ANY_PRINCIPAL in self.principals:
             return not self.is_for_others
-        named = self.principals & asked.names
+        named = self.principals & request.names
         if not self.is_for_others:
             return bool(named)
-        accounts = {name.partition(":")[0] for name in asked.names if ":" in name}
+        accounts = {name.partition(":")[0] for name in request.names if ":" in name}
         if not named or named - accounts:
             return not named
         # NotPrincipal names only the caller's account. AWS requires the account beside each exempt user, so it does not
         # exempt the other users. On its own it exempts the root user, for whom the account's administrators stand here.
         has_exempt_users = any(":" in name and name.partition(":")[0] in accounts for name in self.principals)
-        return has_exempt_users or not asked.is_administrator()
+        return has_exempt_users or not request.is_administrator()
 
     @property
     def is_public(self) -> bool:
-        if not self.allows or _EVERYBODY not in self.principals:
+        if not self.allows or _ANY_PRINCIPAL not in self.principals:
             return False
         return not any(each.key in _IDENTIFYING_KEYS and _is_narrow(each) for each in self.conditions)
 
@@ -128,12 +141,12 @@ class Policy:
     statements: tuple[Statement, ...]
 
     def verdict(self, asked: Asked) -> bool | None:
-        """False: denied. True: allowed. None: the policy says nothing of this."""
+        """Returns True if the policy allows the request, False if it denies it, and None if no statement applies."""
         decisive = self.decisive(asked)
         return None if decisive is None else decisive.allows
 
     def decisive(self, asked: Asked) -> Statement | None:
-        """The first that denies, else the first that allows; None: the policy says nothing of this."""
+        """Returns the first applicable Deny, or else the first applicable Allow, or else None."""
         found = None
         for each in self.statements:
             if (found is None or not each.allows) and each.fits(asked):
@@ -144,19 +157,20 @@ class Policy:
 
     @property
     def is_public(self) -> bool:
-        """Whether it lets anonymous clients in, by docs.aws.amazon.com/AmazonS3/latest/userguide/
-        access-control-block-public-access.html#access-control-block-public-access-policy-status"""
+        """Whether the policy grants public access, as defined in docs.aws.amazon.com/AmazonS3/latest/userguide/
+        access-control-block-public-access.html#access-control-block-public-access-policy-status
+        """
         return any(each.is_public for each in self.statements)
 
 
-_ANYTHING = _Choice(("*",), is_inverted=False)
-UNREADABLE = Policy((Statement("cannot be read", False, frozenset({_EVERYBODY}), False, _ANYTHING, _ANYTHING, ()),))
-"""Of a stored policy that makes no sense here: who knows whom it keeps out. It denies everything."""
+_ANYTHING = _Patterns(("*",), is_inverted=False)
+UNREADABLE = Policy((Statement("cannot be read", False, frozenset({_ANY_PRINCIPAL}), False, _ANYTHING, _ANYTHING, ()),))
+"""The substitute for a stored policy that cannot be parsed. It denies everything, since the original might."""
 
 
 @lru_cache(maxsize=256)
 def stored_policy(text: str, bucket: str) -> Policy:
-    """A policy that was accepted once. It may have statements without effect, which earlier releases accepted."""
+    """Parses a stored bucket policy. It may have statements without effect, which earlier releases accepted."""
     try:
         return _read(text, bucket)
     except BadRequest:
@@ -172,19 +186,19 @@ def stored_session_policy(text: str) -> Policy:
 
 
 def read_policy(text: str, bucket: str) -> Policy:
-    """A policy for a bucket. Raises BadRequest, which says what is wrong with it."""
+    """Parses and validates a new bucket policy. Raises BadRequest with an explanation."""
     return _effective(_read(text, bucket))
 
 
 def read_session_policy(text: str) -> Policy:
-    """A policy for temporary keys, which may do what it allows and nothing else. Raises BadRequest."""
+    """Parses and validates a new session policy for temporary credentials. Raises BadRequest."""
     return _effective(_read(text, None))
 
 
 def _read(text: str, bucket: str | None) -> Policy:
-    """bucket: None for a policy of temporary keys. Raises BadRequest."""
+    """Parses a policy. bucket is None for a session policy. Raises BadRequest."""
     try:
-        content = json.loads(text, object_pairs_hook=_once)
+        content = json.loads(text, object_pairs_hook=_unique_keys)
     except json.JSONDecodeError as error:
         raise BadRequest(f"Policies must be valid JSON: {_syntax_problem(error)}") from None
     except (ValueError, RecursionError):
@@ -205,7 +219,8 @@ def _read(text: str, bucket: str | None) -> Policy:
 
 
 def _syntax_problem(error: json.JSONDecodeError) -> str:
-    """What is wrong and where. Before Python 3.13 the parser blames the bracket that follows a trailing comma."""
+    """Describes a syntax error and its position. Before Python 3.13 the parser blames the bracket after a final
+    comma."""
     text, before = error.doc, error.doc[: error.pos].rstrip()
     if text.startswith("\ufeff"):
         return "the text begins with a byte order mark; save it as UTF-8 without one"
@@ -235,7 +250,7 @@ def _has_action(statement: Statement, action: str) -> bool:
 
 
 def _check_condition(statement: Statement, condition: Condition, actions: Sequence[str]) -> None:
-    """actions: those of the statement. Raises BadRequest."""
+    """Raises BadRequest for an invalid condition, or one that keeps a Deny from ever applying to its actions."""
     key = condition.key[:64]
     if not is_known(condition.key):
         raise BadRequest(f"Policy has an invalid condition key: {key}. Write s3:{key}.")
@@ -252,8 +267,8 @@ def _check_condition(statement: Statement, condition: Condition, actions: Sequen
                 raise BadRequest(f"{void} to {wanted[:128]}: there are no roles here. Name the user instead.")
 
 
-def _once(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
-    """An element that is there twice would mean one thing here and another to who wrote the policy."""
+def _unique_keys(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+    """Builds a JSON object and refuses duplicate keys, whose meaning here could differ from the author's intent."""
     found = dict(pairs)
     if len(found) != len(pairs):
         raise BadRequest("An element of the policy is given more than once.")
@@ -268,7 +283,7 @@ def _check_names(content: Mapping[str, object], known: frozenset[str]) -> None:
 
 def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> Statement:
     sid = content.get("Sid")
-    _check_names(content, _WHAT if bucket is None else _WHAT | _WHO)
+    _check_names(content, _STATEMENT_FIELDS if bucket is None else _STATEMENT_FIELDS | _PRINCIPAL_FIELDS)
     effect = content.get("Effect")
     if effect not in ("Allow", "Deny"):
         raise BadRequest(f"Invalid effect: {str(effect)[:64]}")
@@ -278,15 +293,15 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
     actions = _choice(content, "Action")
     resources = _choice(content, "Resource")
     principals, unmatched = _principals(
-        content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _EVERYBODY
+        content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _ANY_PRINCIPAL
     )
     statement = Statement(
         sid if isinstance(sid, str) and sid else f"statement {number}",
         effect == "Allow",
         principals,
         is_for_others,
-        _Choice(tuple(pattern.lower() for pattern in actions.patterns), actions.is_inverted),
-        _Choice(tuple(_resource(arn, bucket, resources) for arn in resources.patterns), resources.is_inverted),
+        _Patterns(tuple(pattern.lower() for pattern in actions.patterns), actions.is_inverted),
+        _Patterns(tuple(_resource(arn, bucket, resources) for arn in resources.patterns), resources.is_inverted),
         read_conditions(content.get("Condition", {})),
         unmatched,
     )
@@ -295,19 +310,19 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
 
 
 def _is_inverted(content: Mapping[str, Any], name: str) -> bool:
-    """Whether Not… stands in place of an element. Raises BadRequest unless there is exactly one of the two."""
+    """Returns whether the statement has Not<name> instead of <name>. Raises BadRequest unless it has exactly one."""
     if (name in content) == (f"Not{name}" in content):
         raise BadRequest(f"A statement must have either {name} or Not{name}, but not both.")
     return name not in content
 
 
-def _choice(content: Mapping[str, Any], name: str) -> _Choice:
+def _choice(content: Mapping[str, Any], name: str) -> _Patterns:
     is_inverted = _is_inverted(content, name)
-    return _Choice(_texts(content[f"Not{name}" if is_inverted else name], name), is_inverted)
+    return _Patterns(_texts(content[f"Not{name}" if is_inverted else name], name), is_inverted)
 
 
 def _texts(content: object, name: str) -> tuple[str, ...]:
-    """One string, or a list of them."""
+    """Returns the strings of an element, which is one string or a list of them. Raises BadRequest."""
     found: list[Any] = content if isinstance(content, list) else [content]
     if not found or not all(isinstance(each, str) and each for each in found):
         raise BadRequest(f"{name} must be a string, or a list of strings")
@@ -315,16 +330,16 @@ def _texts(content: object, name: str) -> tuple[str, ...]:
 
 
 def _principals(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
-    """Returns the names, and the principals that no caller here can be. Raises BadRequest."""
-    if content == _EVERYBODY:
-        return frozenset({_EVERYBODY}), ()
+    """Returns the names, and the principals that can match no caller here. Raises BadRequest."""
+    if content == _ANY_PRINCIPAL:
+        return frozenset({_ANY_PRINCIPAL}), ()
     if not isinstance(content, dict) or not content:
         raise BadRequest("Invalid principal in policy")
     names: set[str] = set()
     unmatched = []
     for kind, values in content.items():
         texts = _texts(values, "Principal")
-        if kind != "AWS" and (_EVERYBODY in texts or kind not in ("CanonicalUser", *_OTHER_PRINCIPAL_TYPES)):
+        if kind != "AWS" and (_ANY_PRINCIPAL in texts or kind not in ("CanonicalUser", *_OTHER_PRINCIPAL_TYPES)):
             raise BadRequest("Invalid principal in policy")
         for text in texts:
             name = _name_of(text) if kind == "AWS" else text if kind == "CanonicalUser" else None
@@ -336,8 +351,8 @@ def _principals(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
 
 
 def _name_of(text: str) -> str | None:
-    """What the auth filters call a principal; None for one that no caller here can be."""
-    if text == _EVERYBODY:
+    """Returns the auth filters' name for a principal, or None if it can match no caller here."""
+    if text == _ANY_PRINCIPAL:
         return text
     found = _IAM_ARN.fullmatch(text)
     if found is None:
@@ -354,8 +369,8 @@ def _name_of(text: str) -> str | None:
     return f"{account}:{name}" if account else str(name)
 
 
-def _resource(arn: str, bucket: str | None, choice: _Choice) -> str:
-    """The pattern for `bucket/key` in an ARN. Raises BadRequest for one that cannot be in this bucket; None: any."""
+def _resource(arn: str, bucket: str | None, choice: _Patterns) -> str:
+    """Returns the `bucket/key` pattern of an ARN. Raises BadRequest if it is outside the bucket, if one is given."""
     if arn == "*":
         return arn
     found = _S3_ARN.fullmatch(arn)
@@ -369,9 +384,11 @@ def _resource(arn: str, bucket: str | None, choice: _Choice) -> str:
 
 
 def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
-    """of_accounts: actions that are about no bucket, where the policy can have some. Raises BadRequest for an action
-    that there is not, or that none of the resources can be about: such a statement would do nothing, and somebody
-    relies on it."""
+    """Raises BadRequest for an action that is unknown or applies to none of the statement's resources.
+
+    Such a statement would have no effect, although its author relies on it.
+    of_accounts: The account-level actions that this kind of policy may use.
+    """
     known = usable = OF_OBJECTS | OF_BUCKETS | of_accounts
     if not (statement.actions.is_inverted or statement.resources.is_inverted):
         resources = statement.resources.patterns
@@ -389,7 +406,7 @@ def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
 
 
 def _is_narrow(condition: Condition) -> bool:
-    """Whether a condition admits only a fixed set of callers."""
+    """Returns whether a condition admits only a fixed set of callers."""
     if not condition.fixes_value:
         return False
     if condition.key == "aws:sourceip":
@@ -401,7 +418,8 @@ def _is_narrow(condition: Condition) -> bool:
 
 
 def _are_small_networks(wanted: Sequence[object]) -> bool:
-    """Adjacent networks count as one, because many small ones can cover the whole internet."""
+    """Returns whether all networks are small. Adjacent ones are merged, because many small ones can cover the
+    internet."""
     version_4 = [each for each in wanted if isinstance(each, IPv4Network)]
     version_6 = [each for each in wanted if isinstance(each, IPv6Network)]
     if len(version_4) + len(version_6) < len(wanted):

@@ -73,17 +73,17 @@ _AWS_ONLY = frozenset(
 
 
 def is_known(key: str) -> bool:
-    """Whether a policy may use the key."""
+    """Returns whether a policy may use the key."""
     family = _family(key)
     return family in OF_EVERY_ACTION or family in OF_SOME_ACTIONS or family in _AWS_ONLY
 
 
 def applies_to(key: str, action: str) -> bool:
-    """Whether a request for the action can have a value for the key."""
+    """Returns whether a request for the action can have a value for the key."""
     return key in OF_EVERY_ACTION or action in OF_SOME_ACTIONS.get(_family(key), ())
 
 
 def _family(key: str) -> str:
-    """The key without the name of a tag."""
+    """Returns the key without the name of a tag."""
     prefix, slash, _ = key.partition("/")
     return prefix + slash

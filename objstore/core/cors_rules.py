@@ -1,6 +1,6 @@
-"""A bucket's CORS rules: which pages of other origins may do what with it from a browser. Pure.
+"""A bucket's CORS rules, which determine the cross-origin requests that browsers may send. The module is pure.
 
-The first rule that fits counts. Kept as JSON, by the names of S3's own document:
+The first matching rule applies. The rules are stored as JSON, under the element names of S3's document:
 
     [{"AllowedOrigin": ["https://*.example.com"], "AllowedMethod": ["GET"], "ExposeHeader": ["ETag"]}]
 
@@ -21,7 +21,7 @@ from objstore.core.wildcards import matches
 METHODS = ("GET", "PUT", "HEAD", "POST", "DELETE")
 RULES_MAX = 100
 REQUESTED_HEADERS_MAX = 256
-"""Names in one preflight request. A request can have 160 headers and 90 items of metadata."""
+"""The most header names in one preflight request. A request can have 160 headers and 90 items of metadata."""
 _LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
 _IS_NAME = re.compile(r"[!#$%&'*+\-.^_`|~0-9A-Za-z]{1,256}").fullmatch
 _IS_ORIGIN = re.compile(r"[\x21-\x7e]{1,1024}").fullmatch
@@ -38,8 +38,10 @@ class CorsRule:
 
     @classmethod
     def of(cls, lists: Mapping[str, Sequence[str]], max_age: str | None, id: str | None) -> CorsRule:
-        """lists: by the names of S3's document. Raises BadRequest for what cannot stand in a header, or means
-        nothing."""
+        """Builds a rule from lists that are keyed by S3's element names.
+
+        Raises BadRequest for a value that is meaningless or could not be sent in a header.
+        """
         origins, methods, headers, exposed = (tuple(lists.get(name, ())) for name in _LISTS)
         if not origins or not methods:
             raise BadRequest("Every CORS rule must have an AllowedOrigin and an AllowedMethod.")
@@ -63,7 +65,7 @@ class CorsRule:
         return cls(origins, methods, headers, exposed, None if max_age is None else int(max_age), id)
 
     def fits(self, origin: str, method: str, headers: Sequence[str] = ()) -> bool:
-        """headers: names that a page wants to send."""
+        """Returns whether the rule allows this origin, this method and these request header names."""
         return (
             method in self.methods
             and any(matches(pattern, origin) for pattern in self.origins)
@@ -88,8 +90,10 @@ class CorsRule:
         )
 
     def answer(self, origin: str, headers: Sequence[str] = ()) -> dict[str, str]:
-        """What a browser is told, lower-case names. Credentials are never allowed: a signature is all the identity
-        there is."""
+        """Returns the CORS response headers, with lower-case names.
+
+        Browser credentials are never allowed, because only a signature identifies an S3 client.
+        """
         found = {
             "access-control-allow-origin": "*" if "*" in self.origins else origin,
             "access-control-allow-methods": ", ".join(self.methods),
@@ -105,11 +109,11 @@ class CorsRule:
 
     @property
     def content(self) -> dict[str, object]:
-        """By the names of S3's document, without what was not said."""
-        said: dict[str, object] = {"ID": self.id}
-        said.update(zip(_LISTS, (self.origins, self.methods, self.headers, self.exposed), strict=True))
-        said["MaxAgeSeconds"] = self.max_age_s
-        return {name: value for name, value in said.items() if value not in (None, ())}
+        """The rule's fields under S3's element names, without those that are not set."""
+        fields: dict[str, object] = {"ID": self.id}
+        fields.update(zip(_LISTS, (self.origins, self.methods, self.headers, self.exposed), strict=True))
+        fields["MaxAgeSeconds"] = self.max_age_s
+        return {name: value for name, value in fields.items() if value not in (None, ())}
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +129,7 @@ class CorsRules:
 
 @lru_cache(maxsize=256)
 def stored_rules(text: str) -> CorsRules:
-    """Of dump(); none for what cannot be read."""
+    """Parses the result of dump(). A malformed text yields no rules."""
     try:
         return CorsRules(tuple(_stored_rule(each) for each in json.loads(text)))
     except (ValueError, TypeError, AttributeError, BadRequest):
@@ -139,6 +143,6 @@ def _stored_rule(content: Mapping[str, object]) -> CorsRule:
 
 
 def names_in(header: str) -> list[str] | None:
-    """Of Access-Control-Request-Headers; None if there are too many names or one of them is not a header name."""
+    """Returns the names in Access-Control-Request-Headers, or None if there are too many or one is invalid."""
     names = [name.strip() for name in header.split(",") if name.strip()]
     return names if len(names) <= REQUESTED_HEADERS_MAX and all(_IS_NAME(name) for name in names) else None

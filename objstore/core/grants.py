@@ -1,11 +1,11 @@
-"""S3's access control lists: who owns a bucket or an object, and what the owner has granted to others. Pure.
+"""S3's access control lists, which hold the owner of a bucket or object and the owner's grants. The module is pure.
 
-Kept as Swift's S3 API keeps them, which is read as well:
+They are stored in the format of Swift's S3 API, so the ACLs that it wrote can be read as well:
 
     {"Owner": "test", "Grant": [{"Permission": "READ", "Grantee": "AllUsers"}]}
 
-An id is an account as the auth filter calls it (`test`) or one of its users (`test:ann`). What says no more than that
-the owner may do everything is not kept at all.
+An id is the auth filter's name for an account (`test`) or for one of its users (`test:ann`). An ACL that only gives the
+bucket's owner full control is not stored.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _CANNED = {
     "public-read-write": ((READ, ALL_USERS), (WRITE, ALL_USERS)),
     "authenticated-read": ((READ, AUTHENTICATED_USERS),),
     "log-delivery-write": ((WRITE, LOG_DELIVERY), (READ_ACP, LOG_DELIVERY)),
-    "aws-exec-read": (),  # For a service of AWS, which nobody here is.
+    "aws-exec-read": (),  # Its only grant is to an AWS service, which does not exist here.
 }
 CANNED_OF_OBJECTS = frozenset({*_CANNED, OWNER_READ, OWNER_FULL_CONTROL} - {"log-delivery-write"})
 CANNED_OF_BUCKETS = frozenset(_CANNED)
@@ -38,13 +38,14 @@ CANNED_OF_BUCKETS = frozenset(_CANNED)
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """grantee: an id, or one of GROUPS."""
+    """One permission for one grantee, which is an id or one of GROUPS."""
 
     permission: str
     grantee: str
 
     def covers(self, names: frozenset[str], permission: str) -> bool:
-        """names: of who asks; none for an anonymous client."""
+        """Returns whether this grant gives the permission to a caller with these names. An anonymous client has
+        none."""
         if self.permission not in (permission, FULL_CONTROL):
             return False
         if self.grantee in GROUPS:
@@ -63,7 +64,7 @@ class Grants:
 
     @classmethod
     def canned(cls, name: str, owner: str, bucket_owner: str) -> Grants:
-        """name: one of CANNED_OF_OBJECTS or CANNED_OF_BUCKETS."""
+        """Returns a canned ACL. The name is one of CANNED_OF_OBJECTS or CANNED_OF_BUCKETS."""
         granted = _CANNED.get(name)
         if granted is None:
             permission = READ if name == OWNER_READ else FULL_CONTROL
@@ -72,7 +73,7 @@ class Grants:
 
     @classmethod
     def of_lists(cls, owner: str, read: str | None, write: str | None) -> Grants:
-        """What the lists of the Swift API grant, as S3 says it. Referrers other than everybody have no word there."""
+        """Translates a container's Swift ACLs into an S3 ACL, which cannot express referrers other than `*`."""
         readers, writers = acl.parse(read), acl.parse(write)
         found = [Grant(FULL_CONTROL, owner)]
         if readers.admits_referrer(None) and readers.allows_listing:
@@ -83,8 +84,10 @@ class Grants:
 
     @property
     def write_list(self) -> str:
-        """X-Container-Write that says the same of those who may write. Its lists have no word for groups of S3, nor for
-        listing without reading."""
+        """The X-Container-Write value that is equivalent to the write grants.
+
+        Swift's ACLs cannot express S3's groups, or permission to list without permission to read.
+        """
         return ",".join(
             dict.fromkeys(
                 each.grantee
@@ -97,20 +100,21 @@ class Grants:
         )
 
     def permits(self, names: frozenset[str], permission: str) -> bool:
-        """An owner may always read and change the list itself."""
+        """Returns whether a caller with these names has the permission. The owner may always read and change the
+        ACL."""
         if permission in (READ_ACP, WRITE_ACP) and self.owner in names:
             return True
         return self.covering(names, permission) is not None
 
     def covering(self, names: frozenset[str], permission: str) -> Grant | None:
-        """The first grant by which they have it."""
+        """Returns the first grant that gives the permission to a caller with these names."""
         return next((each for each in self.grants if each.covers(names, permission)), None)
 
     def without_public(self) -> Grants:
         return Grants(self.owner, tuple(each for each in self.grants if each.grantee not in _PUBLIC))
 
     def is_like(self, other: Grants) -> bool:
-        """Whether both have the same owner and the same grants, in any order."""
+        """Returns whether both ACLs have the same owner and the same grants, in any order."""
         return self.owner == other.owner and set(self.grants) == set(other.grants)
 
     @property
@@ -123,7 +127,7 @@ class Grants:
 
     @property
     def is_private(self) -> bool:
-        """Whether nobody but the owner has anything by it, and the owner has all."""
+        """Whether the only grant is full control for the owner."""
         return set(self.grants) == {Grant(FULL_CONTROL, self.owner)}
 
     def dump(self) -> str:
@@ -135,8 +139,10 @@ _PUBLIC = frozenset({ALL_USERS, AUTHENTICATED_USERS})
 
 
 def lists_say_more(read: str | None) -> bool:
-    """Whether X-Container-Read lets in people of whom Grants.of_lists() has no word: certain referrers, or everybody to
-    objects and not to their list."""
+    """Returns whether X-Container-Read grants access that Grants.of_lists() cannot express.
+
+    That is access for specific referrers, or public access to the objects but not to the listing.
+    """
     readers = acl.parse(read)
     return bool(readers.referrers) and not (readers.referrers == ("*",) and readers.allows_listing)
 
@@ -147,7 +153,7 @@ def _named(groups: Iterable[str]) -> list[str]:
 
 @lru_cache(maxsize=1024)
 def stored_grants(text: str) -> Grants | None:
-    """None for what cannot be read: it grants nothing."""
+    """Parses a stored ACL. A malformed one yields None and grants nothing."""
     try:
         content = json.loads(text)
         granted = tuple(Grant(str(each["Permission"]), str(each["Grantee"])) for each in content["Grant"])
@@ -157,11 +163,11 @@ def stored_grants(text: str) -> Grants | None:
 
 
 def arn_of(user: str, kind: str = "user") -> str:
-    """As AWS's tools name a user, account:user."""
+    """Returns the ARN of a user who is given as account:user."""
     account, _, name = user.partition(":")
     return f"arn:aws:iam::{account}:{kind}/{name}"
 
 
 def owner_of(account: str) -> str:
-    """As what ACLs and policies name the owner of an account's containers: AUTH_test is `test`."""
+    """Returns an account's name in ACLs and policies, such as `test` for AUTH_test."""
     return account.partition("_")[2] or account

@@ -1,7 +1,7 @@
-"""Why a request was let in, or kept out: what those who judge it leave in its environ. Pure.
+"""The reasons why a request was allowed or denied, which authorization records in its environ. The module is pure.
 
-A ground is a kind, and the names that say which rule of that kind it was: entries of a list, a statement of a policy.
-They are plain tuples, because every request gets one.
+A reason consists of a kind and the names that identify the rule, such as ACL entries or a policy statement. Reasons are
+plain tuples, because every request gets one.
 """
 
 from __future__ import annotations
@@ -41,6 +41,6 @@ _TEXTS = {
 
 
 def explained(ground: Ground) -> str:
-    """For people."""
+    """Returns a description of the reason for people."""
     kind, names = ground
     return _TEXTS[kind].format(", ".join(sorted(names)))

@@ -1,7 +1,7 @@
-"""An operation: what one request does to a bucket or an object, in the terms that policies use. Pure.
+"""The effects of one request on a bucket or an object, in the terms that policies use. The module is pure.
 
-A request of either API is parsed into one Operation (http/operations). Authorization looks only at that value, never at
-a query string or at headers that a filter may have rewritten since.
+A request of either API is parsed into one Operation (authz/request_parser.py). Authorization evaluates only that value,
+and never a query string or headers that a filter may have rewritten since.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class Operation:
 
 
 class S3Request(NamedTuple):
-    """A request of the S3 API, parsed for authorization (s3/actions).
+    """A request of the S3 API, parsed for authorization (s3/actions.py).
 
     action: the main action, as policies name it. It covers the subrequests on this container and object (None for the
         container itself). Subrequests on other names are operations of their own.
@@ -95,8 +95,10 @@ class S3Request(NamedTuple):
 
 
 def tag_values(tags: Iterable[tuple[str, str]]) -> dict[str, tuple[str, ...]]:
-    """The condition values of the tags that a request sets. Condition keys ignore case and the keys of tags do not, so
-    one condition key may have several values."""
+    """Returns the condition values of the tags that a request sets.
+
+    Condition keys ignore case and tag keys do not, so one condition key may have several values.
+    """
     values: dict[str, tuple[str, ...]] = {}
     for name, value in tags:
         for key, added in ((REQUEST_TAG_KEYS, name), (REQUEST_TAG + name.lower(), value)):
@@ -105,5 +107,5 @@ def tag_values(tags: Iterable[tuple[str, str]]) -> dict[str, tuple[str, ...]]:
 
 
 def copy_source_value(bucket: str, key: str, version: str | None) -> str:
-    """The one spelling of a copy's source that conditions on s3:x-amz-copy-source see: decoded, no leading slash."""
+    """Returns a copy source as conditions on s3:x-amz-copy-source see it: decoded and without a leading slash."""
     return f"{bucket}/{key}?versionId={version}" if version else f"{bucket}/{key}"

@@ -1,9 +1,10 @@
-"""Conditions of bucket policies: what a statement demands of a request beyond who asks for what. Pure.
+"""The Condition element of a policy statement. The module is pure.
 
     {"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}, "Bool": {"aws:SecureTransport": "true"}}
 
-All operators must hold, of each all keys, of each key one of its values. A key that the request does not have fails a
-condition, but for one that says Not or IfExists. An unknown key or operator is refused when the policy is stored.
+Every key of every operator must match one of its values. If the request lacks a key, the condition fails, unless the
+operator is negated or ends in IfExists. An unknown key or operator is refused when the policy is stored.
+
 Source: docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html
 """
 
@@ -28,7 +29,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.wildcards import Fact, matches, resolved, variables
 
 Facts = Callable[[str], Sequence[str]]
-"""The values of a condition key (lower case) in a request; none where it has none."""
+"""Returns a request's values for a lower-case condition key. The result is empty if the request lacks the key."""
 
 JUDGED_HEADERS = frozenset(
     key.removeprefix("s3:") for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if key.startswith("s3:x-amz-")
@@ -42,12 +43,13 @@ JUDGED = frozenset(key for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if not ke
 
 Compare = Callable[[Any, Any], bool]
 Read = Callable[[str], Any]
-"""A value of the policy, as Compare takes it. Raises ValueError."""
+"""Converts a text to the form that Compare takes. Raises ValueError."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Operator:
-    """parse: converts a value of the request, once for all values of the policy. Raises ValueError."""
+    """A condition operator. parse converts a request's value once for all values of the policy, or raises
+    ValueError."""
 
     compare: Compare
     read: Read
@@ -58,7 +60,7 @@ class _Operator:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One operator on one key. each: 'any' or 'all' of the request's values, '' for keys that have one."""
+    """One operator applied to one key. each is 'any' for ForAnyValue, 'all' for ForAllValues, and otherwise ''."""
 
     operator: _Operator
     key: str
@@ -72,8 +74,8 @@ class Condition:
             return any(wanted != bool(values) for wanted in self.wanted)
         if not values:
             return self.may_be_absent or self.each == "all" or (self.operator.is_negated and self.each != "any")
-        judged = [self._is_met(value, facts) for value in values]
-        return all(judged) if self.each == "all" else any(judged)
+        results = [self._is_met(value, facts) for value in values]
+        return all(results) if self.each == "all" else any(results)
 
     def _is_met(self, value: str, facts: Facts) -> bool:
         wanted: Sequence[Any] = self.wanted
@@ -98,7 +100,7 @@ class Condition:
 
 
 def single(facts: Facts) -> Fact:
-    """Facts as variables have them."""
+    """Adapts a lookup for policy variables, which resolve only if the key has exactly one value."""
 
     def fact(name: str) -> str | None:
         values = facts(name)
@@ -108,17 +110,17 @@ def single(facts: Facts) -> Fact:
 
 
 def read_conditions(content: object) -> tuple[Condition, ...]:
-    """The Condition of a statement. Raises BadRequest."""
+    """Parses the Condition element of a statement. Raises BadRequest."""
     if not isinstance(content, Mapping):
         raise BadRequest("Condition must be an object.")
     return tuple(
         _condition(name, key, values)
         for name, demands in content.items()
-        for key, values in _demands(name, demands).items()
+        for key, values in _keys_of_operator(name, demands).items()
     )
 
 
-def _demands(name: str, demands: object) -> Mapping[str, object]:
+def _keys_of_operator(name: str, demands: object) -> Mapping[str, object]:
     if not isinstance(demands, Mapping):
         raise BadRequest(f"Condition {name[:64]} must be an object.")
     return demands
@@ -141,7 +143,8 @@ def _condition(name: str, key: str, values: object) -> Condition:
         if not isinstance(value, str | int | float):
             raise BadRequest(f"Condition {key[:64]} requires string values.")
         if known == COPY_SOURCE:
-            text = text.removeprefix("/")  # A source may be written with or without it; requests have it without.
+            # A policy may write the source with a leading slash. The request's value has none.
+            text = text.removeprefix("/")
         try:
             wanted.append(operator.read(text))
         except ValueError:
@@ -152,14 +155,14 @@ def _condition(name: str, key: str, values: object) -> Condition:
 
 
 def _check_key(known: str, shown: str) -> None:
-    # An earlier release stored header keys without their prefix. Such a policy stays readable; a new one is refused
-    # by bucket_policy.
+    # An earlier release stored header keys without their prefix. Such a policy stays readable, but read_policy()
+    # refuses a new one.
     if not is_known(known) and known not in JUDGED_HEADERS:
         raise BadRequest(f"Policy has an invalid or unsupported condition key: {shown[:64]}")
 
 
 def check_variables(text: str) -> None:
-    """Raises BadRequest for one that no request ever has."""
+    """Raises BadRequest if the text uses a policy variable that no request has."""
     for name in variables(text):
         if name not in JUDGED:
             raise BadRequest(f"The policy variable {name[:64]!r} is not supported.")
@@ -173,7 +176,7 @@ def _string(value: str, wanted: tuple[str, Fact]) -> bool:
 
 
 def _string_ignoring_case(value: str, wanted: tuple[str, Fact]) -> bool:
-    """value: in lower case."""
+    """Compares without regard to case. The value is already in lower case."""
     text = resolved(*wanted)
     return text is not None and text.lower() == value
 
@@ -189,8 +192,8 @@ def _number(text: str) -> float:
     return number
 
 
-def _moment(text: str) -> float:
-    """Seconds since 1970."""
+def _epoch_seconds(text: str) -> float:
+    """Parses an ISO 8601 date or a number of seconds, and returns seconds since 1970."""
     if text.isascii() and text.isdigit():
         return float(text)
     found = datetime.fromisoformat(text.replace("Z", "+00:00"))
@@ -242,4 +245,4 @@ for _suffix, _compare, _is_negated in (
     ("greaterthanequals", ge, False),
 ):
     _OPERATORS[f"numeric{_suffix}"] = _Operator(_compare, _number, _is_negated, parse=_number)
-    _OPERATORS[f"date{_suffix}"] = _Operator(_compare, _moment, _is_negated, parse=_moment)
+    _OPERATORS[f"date{_suffix}"] = _Operator(_compare, _epoch_seconds, _is_negated, parse=_epoch_seconds)

@@ -1,7 +1,6 @@
-"""What one can do to buckets and objects, by the names that policies have for it; and which permission of an ACL lets
-do it. Pure.
+"""The actions that policies can name, and the ACL permissions that grant them. The module is pure.
 
-Source: docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html, and for ACLs
+Sources: docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html, and for ACLs
 docs.aws.amazon.com/AmazonS3/latest/userguide/acl-overview.html#permissions
 """
 
@@ -45,10 +44,10 @@ OF_BUCKETS = frozenset(
     )
 )  # fmt: skip
 OF_ACCOUNTS = frozenset({"s3:ListAllMyBuckets"})
-"""Which no bucket's policy can be about."""
+"""Actions on an account, which a bucket policy cannot name."""
 
 BY_BUCKET_ACL: Mapping[str, str] = {
-    "s3:GetBucketLocation": READ,  # Many clients ask this before anything else.
+    "s3:GetBucketLocation": READ,  # Many clients request this before anything else.
     "s3:ListBucket": READ,
     "s3:ListBucketVersions": READ,
     "s3:ListBucketMultipartUploads": READ,
@@ -59,7 +58,7 @@ BY_BUCKET_ACL: Mapping[str, str] = {
     "s3:GetBucketAcl": READ_ACP,
     "s3:PutBucketAcl": WRITE_ACP,
 }
-"""The permission of the bucket's ACL that is enough."""
+"""The permission in the bucket's ACL that grants each action."""
 BY_OBJECT_ACL: Mapping[str, str] = {
     "s3:GetObject": READ,
     "s3:GetObjectVersion": READ,
@@ -70,7 +69,7 @@ BY_OBJECT_ACL: Mapping[str, str] = {
     "s3:PutObjectAcl": WRITE_ACP,
     "s3:PutObjectVersionAcl": WRITE_ACP,
 }
-"""The permission of the object's own ACL that is enough."""
+"""The permission in the object's own ACL that grants each action."""
 BY_LISTS = frozenset(
     {
         "s3:AbortMultipartUpload", "s3:DeleteObject", "s3:DeleteObjectVersion", "s3:GetBucketLocation", "s3:GetObject",
@@ -78,14 +77,13 @@ BY_LISTS = frozenset(
         "s3:ListBucketMultipartUploads", "s3:ListBucketVersions", "s3:ListMultipartUploadParts", "s3:PutObject",
     }
 )  # fmt: skip
-"""What X-Container-Read and X-Container-Write are about."""
+"""The actions that X-Container-Read and X-Container-Write can grant."""
 ABOUT_THE_POLICY = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
-"""Which administrators of the bucket's account may do whatever the policy says: nobody locks himself out."""
+"""Actions that a policy cannot deny to the account's administrators, so that they cannot lock themselves out."""
 OWNERS_ALONE = OF_BUCKETS - BY_LISTS - {
     "s3:CreateBucket",
     "s3:DeleteBucket",
     "s3:GetBucketVersioning",
     "s3:PutBucketVersioning",
 } | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl"}
-"""Settings of buckets, and what decides about the rights of others. Who may read or write an account by its ACL may not
-do this by that alone."""
+"""Actions on bucket settings and on other users' access. Read or write access by an account ACL does not grant them."""

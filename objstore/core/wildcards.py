@@ -19,7 +19,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 Fact = Callable[[str], str | None]
-"""The value of a variable by its name in lower case; None where the request has none."""
+"""Returns the value of a variable, given its lower-case name, or None if the request has none."""
 
 RESOLVED_CHARACTERS_MAX = 65536
 """The size of a whole request head. No value of a request can equal a longer text."""
@@ -41,7 +41,7 @@ class _Run(NamedTuple):
 
 
 def variables(pattern: str) -> frozenset[str]:
-    """The names of the variables in a pattern, in lower case."""
+    """Returns the names of the variables in a pattern, in lower case."""
     return frozenset(
         part[2:-1].strip().lower()
         for part in _SPECIAL.findall(pattern)
@@ -50,9 +50,9 @@ def variables(pattern: str) -> frozenset[str]:
 
 
 def matches(pattern: str, text: str, fact: Fact | None = None) -> bool:
-    """Whether the whole text matches. A pattern with a variable that has no value matches nothing.
+    """Returns whether the whole text matches. A pattern with a variable that has no value matches nothing.
 
-    fact: None treats `${` as literal text.
+    fact: Resolves variables. If it is None, `${` is literal text.
     """
     if fact is not None and "${" in pattern:
         runs = _runs(pattern, fact)
@@ -67,7 +67,7 @@ def matches(pattern: str, text: str, fact: Fact | None = None) -> bool:
 
 
 def resolved(text: str, fact: Fact) -> str | None:
-    """The text with the values of its variables. None if one is missing or the result is over the limit."""
+    """Returns the text with its variables replaced, or None if one has no value or the result is over the limit."""
     if "${" not in text:
         return text
     parts, length = [], 0
@@ -85,7 +85,7 @@ def _cached_runs(pattern: str) -> tuple[_Run, ...] | None:
 
 
 def _runs(pattern: str, fact: Fact | None) -> tuple[_Run, ...] | None:
-    """None if a variable has no value."""
+    """Splits a pattern into runs. Returns None if a variable has no value."""
     runs: list[_Run] = []
     literals: list[tuple[int, str]] = []
     length = 0
@@ -135,7 +135,7 @@ def _is_at(run: _Run, text: str, position: int) -> bool:
 
 
 def _find(run: _Run, text: str, start: int) -> int:
-    """The first position from `start` on at which all literals of the run match, or -1."""
+    """Returns the first position from `start` on at which all literals of the run match, or -1."""
     if not run.literals:
         return start
     if len(run.literals) == 1 and len(text) <= _SHORT:

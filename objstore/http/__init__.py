@@ -1,1 +1,4 @@
-"""Layer 2: HTTP/1.1: strict parsing, framing, the server and client on green sockets, the WSGI boundary."""
+"""HTTP/1.1 for green threads: strict parsing and framing, a server, pooled clients, and the WSGI boundary.
+
+The server and the client are built on protocol/ and transport/. Applications and filters use wsgi/.
+"""

@@ -1,8 +1,8 @@
-"""Access: asking the auth filter, at the moment when the ACL that counts is known.
+"""The authorization check, which the proxy and filters run once they know the container's ACL.
 
-A filter leaves AUTHORIZE in the environ; a pipeline without one lets everybody in, as Swift's does. The call is made
-once: whoever was let in early is not asked again. Where a container has access settings of S3 (a policy, an ACL), they
-hold for clients of the Storage API as well: http/bucket_rules evaluates them.
+An auth filter puts its AUTHORIZE callback into the environ. As in Swift, a pipeline without one allows every request. A
+request that an earlier filter has authorized is not passed to the callback. If a container has S3 access settings, such
+as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py).
 """
 
 from __future__ import annotations
@@ -35,8 +35,11 @@ from objstore.http.response import Response
 
 
 def denial(request: Request, acl: str | None = None, info: ContainerInfo | None = None) -> Response | None:
-    """None lets the request go on; a response refuses it. acl: the container's, for reading or for writing. info: of
-    the container, where the caller knows it; it is looked up otherwise."""
+    """Returns a response that refuses the request, or None if the request is allowed.
+
+    acl: The container's read or write ACL, whichever the request needs.
+    info: The container's information if the caller has it. Otherwise it is looked up.
+    """
     environ = request.environ
     authorize = environ.get(AUTHORIZE)
     if authorize is None:
@@ -52,7 +55,7 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     access = _access_settings(environ, info)
     if access is not None:
         evaluation = bucket_rules.Evaluation(request, access)
-        # Who comes by a temporary URL has the rights of the account's owner, less what the policy denies.
+        # A temporary URL has the rights of the account's owner, except for what the policy denies.
         return evaluation.denial_by_policy() if is_preauthorized else evaluation.denial(authorize, acl)
     if is_preauthorized:
         return None
@@ -62,23 +65,25 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
 
 
 def side_effect_denial(request: Request, acl: str | None) -> Response | None:
-    """Authorizes a side effect that the Swift API treats as part of another request, but that has an action of its own
-    in S3. request: describes the side effect. Containers without S3 access settings keep the Swift API's rule."""
+    """Authorizes a side effect that is part of another request in the Swift API, but has its own action in S3.
+
+    The request describes the side effect. Containers without S3 access settings keep the Swift API's rule.
+    """
     return None if _access_settings(request.environ, None) is None else denial(request, acl)
 
 
 def policy_denial(request: Request) -> Response | None:
-    """Refuses what the system is about to do for a client if the bucket's policy denies it to that client."""
+    """Refuses an action that the system is about to take for a client, if the bucket's policy denies it to that
+    client."""
     access = _access_settings(request.environ, None) if AUTHORIZE in request.environ else None
     return None if access is None else bucket_rules.Evaluation(request, access).denial_by_policy()
 
 
-_NOTHING = BucketAccess()
+_NO_SETTINGS = BucketAccess()
 
 
 def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAccess | None:
-    """The access settings that a request has to be evaluated by, besides the user's rights and the lists of the Storage
-    API; None for most requests."""
+    """Returns the S3 access settings that apply to a request besides its Swift permissions. Most requests have none."""
     path = client_path_of(environ)
     if path is None or path.account is None or path.container is None:
         return None
@@ -88,20 +93,22 @@ def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAcce
         info = None if infos is None else infos.container(environ, path.account, bucket)
     access = None if info is None else bucket_access(info.sysmeta, bucket)
     if access is None:
-        asked: S3Request | None = environ.get(S3_REQUEST)
-        # An S3 client may ask for what those lists are not about, such as the policy.
-        return None if asked is None or asked.action in BY_LISTS else _NOTHING
+        s3_request: S3Request | None = environ.get(S3_REQUEST)
+        # An S3 request can have an action that Swift ACLs do not cover, such as reading the policy.
+        return None if s3_request is None or s3_request.action in BY_LISTS else _NO_SETTINGS
     return access
 
 
 def is_owner(request: Request) -> bool:
-    """Whether this user sees and sets what is the account owner's alone; without an auth filter everybody does. Known
-    once denial() has been asked."""
+    """Returns whether the user may see and set the owner-only headers. The result is valid after denial() has run.
+
+    Without an auth filter, every user may.
+    """
     return AUTHORIZE not in request.environ or bool(request.environ.get(OWNER))
 
 
 def container_acl(environ: Environ) -> ContainerAcl:
-    """For auth filters: the list that applies. What is not UTF-8 stays as it is and matches nobody."""
+    """Returns the container ACL that an auth filter must apply. An entry that is not UTF-8 matches no user."""
     value = environ.get(ACL)
     try:
         return parse(value if value is None else text_of(value))

@@ -1,7 +1,7 @@
-"""Access keys: an id and a secret, with which requests are signed instead of bringing a token.
+"""Access keys: pairs of an id and a secret, with which clients sign requests instead of presenting a token.
 
-An auth filter that knows some has an attribute `access_keys`. A filter outside of it that verifies signatures has a
-method take_access_keys(); config/loader.py brings the two together while a pipeline is built.
+An auth filter that has access keys exposes them as its attribute `access_keys`. An outer filter that verifies
+signatures has a method take_access_keys(). config/loader.py connects the two while it builds the pipeline.
 """
 
 from __future__ import annotations
@@ -19,13 +19,17 @@ _SIGNATURE_PARAMETERS = frozenset({"X-Amz-Signature", "X-Amz-Algorithm", "AWSAcc
 
 
 class UsersAway(DomainError):
-    """Whoever knows the users does not answer: nothing is known about one."""
+    """The service that holds the users is not responding, so the lookup has no result."""
 
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """What temporary keys are given for. Times in seconds since 1970. name: '' where who asked said none. policy: all
-    that they may do, of what their user may; None: whatever the user may."""
+    """The scope of temporary credentials.
+
+    began_s, until_s: The period of validity, in seconds since 1970.
+    name: The session name, or '' if the client gave none.
+    policy: The session policy, which narrows the user's permissions. None leaves them unchanged.
+    """
 
     began_s: int
     until_s: int
@@ -34,16 +38,19 @@ class Session:
 
 
 Identify = Callable[[Environ], None]
-"""Has the auth filter take a request for that of a certain user, whatever else it says."""
+"""Makes the auth filter treat a request as a particular user's, whatever other credentials it carries."""
 
 
 @dataclass(frozen=True, slots=True)
 class AccessKey:
-    """account: of the Storage API, whose containers are this user's buckets. owner: as what ACLs name that account.
-    user: account:user, as ACLs name the user.
+    """An access key and the user that it belongs to.
 
-    session_key: gives 32 bytes with which temporary keys of this one are made: the same on all proxies, and others once
-    this key is another; None for a key that cannot have any. session: of a temporary key.
+    account: The Swift account whose containers are this user's buckets.
+    owner: The name of that account in ACLs.
+    user: The name of the user in ACLs, account:user.
+    session_key: Returns the 32 bytes from which this key's temporary credentials are derived. They are the same on all
+    proxies and change with the key. None if the key cannot have temporary credentials.
+    session: The session, if this is a temporary key.
     """
 
     id: str
@@ -55,20 +62,25 @@ class AccessKey:
     session_key: Callable[[], bytes] | None = None
     session: Session | None = None
     has_account: Callable[[str], bool] = field(default=lambda _: True, compare=False)
-    """Whether the auth filter may have users in an account or group, by its name in ACLs."""
+    """Returns whether the auth filter may have users in an account or group, given its name in ACLs."""
 
 
 class AccessKeys(Protocol):
     def find(self, key_id: str) -> AccessKey | None:
-        """As users are configured at this moment. key_id: text. None: no key of this filter's users. Raises
-        UsersAway."""
+        """Returns the key with this id (text) under the current configuration, or None if this filter has none.
+
+        Raises UserDirectoryUnavailable.
+        """
 
     def named(self, user: str) -> Identify | None:
-        """user: account:user. None: none of this filter's. Raises UsersAway."""
+        """Returns the Identify of an account:user, or None if this filter has no such user.
+
+        Raises UserDirectoryUnavailable.
+        """
 
 
 class SeveralAccessKeys:
-    """Those of all auth filters of a pipeline."""
+    """The access keys of all auth filters in a pipeline."""
 
     def __init__(self, sources: Sequence[AccessKeys] = ()) -> None:
         self._sources = tuple(sources)
@@ -84,12 +96,12 @@ class SeveralAccessKeys:
         return next((found for source in self._sources if (found := source.named(user)) is not None), None)
 
     def __bool__(self) -> bool:
-        """Whether there is any filter that has some."""
+        """Returns whether any auth filter offers access keys."""
         return bool(self._sources)
 
 
 def is_signed(environ: Environ) -> bool:
-    """Whether a request brings a signature of S3, right or wrong. Asked of every request that could be either API's."""
+    """Returns whether a request carries an S3 signature, valid or not. This runs for requests of both APIs."""
     authorization = environ.get("HTTP_AUTHORIZATION")
     if authorization is not None and authorization.startswith(("AWS4-", "AWS ")):
         return True

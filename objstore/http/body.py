@@ -1,10 +1,11 @@
-"""Response bodies that never become Python bytes: the contract between whoever makes one and the server that sends it.
+"""The interfaces of request and response bodies, including response bodies that bypass Python's memory.
 
-A WSGI response body is an iterable of bytes. One that also has transfer() is a TransferBody: the server calls that
-with a Sink, its side of the client's socket, so that a file goes out by sendfile and a peer's answer by splice.
-Filters hand such a body on untouched; one that must see the bytes iterates it, which always works too.
-A body that cannot be completed raises from transfer() or from the iterator: the server then closes the connection
-short of Content-Length. It never completes a wrong body.
+A WSGI response body is an iterable of bytes. If it also has transfer(), it is a TransferBody. The server calls that
+method with a BodySink for the client's socket, so that a file is sent by sendfile and a peer's response by splice.
+Filters pass such a body on unchanged. A filter that needs the bytes iterates over it, which always works as well.
+
+A body that cannot be completed raises from transfer() or from its iterator. The server then closes the connection short
+of Content-Length, so a wrong body never appears complete.
 """
 
 from __future__ import annotations
@@ -16,20 +17,23 @@ from objstore.core.errors import DomainError
 
 
 class Sink(Protocol):
-    """Where a body goes. Every method waits (green) until all of it is in the kernel, or raises ClientDisconnected
-    or ClientTooSlow."""
+    """The destination of a body.
+
+    Every method waits, in its green thread, until the kernel has all the bytes, or raises ClientDisconnected or
+    ClientTooSlow.
+    """
 
     def send(self, data: bytes | bytearray | memoryview) -> None: ...
 
     def sendfile(self, fd: int, offset: int, count: int) -> None:
-        """count bytes of a file from offset."""
+        """Sends count bytes of a file, starting at offset."""
 
     def splice(self, pipe_fd: int, count: int) -> None:
-        """count bytes that already stand in a pipe."""
+        """Sends count bytes that are already in a pipe."""
 
 
 class CountingSink:
-    """A sink that knows how many bytes it has passed on."""
+    """A sink that counts the bytes that it passes on."""
 
     __slots__ = ("_sink", "count")
 
@@ -52,7 +56,7 @@ class CountingSink:
 
 @runtime_checkable
 class TransferBody(Protocol):
-    """A body that can send itself. transfer() or iteration, once; close() always, at the end."""
+    """A body that can send itself. The caller either calls transfer() or iterates, once, and always calls close()."""
 
     def transfer(self, sink: Sink) -> None: ...
 
@@ -62,7 +66,7 @@ class TransferBody(Protocol):
 
 
 class BodyInterrupted(DomainError):
-    """A body breaks off after sent_bytes of it, which are right. Who knows where else it is may go on from there."""
+    """A body ended early after sent_bytes correct bytes. The caller may resume from there on another replica."""
 
     def __init__(self, sent_bytes: int) -> None:
         super().__init__(f"the body was interrupted after {sent_bytes} bytes")
@@ -70,23 +74,26 @@ class BodyInterrupted(DomainError):
 
 
 class RequestBody(Protocol):
-    """environ["wsgi.input"] as our server gives it. All reads raise ClientDisconnected, ClientTooSlow or BadRequest
-    (broken chunked framing); a body is never shortened silently."""
+    """The interface of environ["wsgi.input"] in our server.
+
+    Every read can raise ClientDisconnected, ClientTooSlow, or BadRequest for invalid chunked framing. A body is never
+    truncated silently.
+    """
 
     def read(self, size: int = -1) -> bytes:
-        """Exactly size bytes but at the end; everything with -1."""
+        """Returns exactly size bytes, or fewer at the end of the body. A size of -1 reads everything."""
 
     def read_some(self, size: int) -> bytes:
-        """What is there, at least one byte and at most size; b"" at the end."""
+        """Returns the available bytes, at least one and at most size, or b"" at the end."""
 
     def readline(self, limit: int = -1) -> bytes:
-        """Up to and with LF; at most limit bytes, and never more than 64 KiB."""
+        """Returns one line with its LF, but at most limit bytes and never more than 64 KiB."""
 
     def readinto(self, buffer: memoryview) -> int:
-        """What is there, at least one byte; 0 at the end. Waits only when nothing is there."""
+        """Reads the available bytes and returns their number, or 0 at the end. It waits only if none are available."""
 
     def begin_next_sequence(self, headers: list[tuple[str, str]]) -> None:
-        """Send another 100 Continue with headers and read a second chunked body on the same request."""
+        """Sends another 100 Continue with these headers, and starts a second chunked body in the same request."""
 
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
-        """Headers for the 100 Continue that the first read will send. Before any read."""
+        """Sets the headers of the 100 Continue that the first read sends. It must be called before any read."""

@@ -1,6 +1,6 @@
 """Authorization by the access settings of a bucket: its policy, its S3 ACL, the public access block and ownership.
 
-Requests of both APIs are evaluated here as an Operation (http/operations). The rules apply in this order:
+Requests of both APIs are evaluated here as an Operation (authz/operation.py). The rules apply in this order:
 
 1. The policy of temporary credentials must allow every permission of the operation.
 2. A Deny in the bucket's policy refuses the operation if it applies to any permission.
@@ -45,18 +45,21 @@ from objstore.http.status import HTTPStatus
 
 _OF_ACCOUNTS = {"GET": "s3:ListAllMyBuckets", "HEAD": "s3:ListAllMyBuckets"}
 _BY_OWNERS_KEY = ".wsgi."
-"""The prefix of the user name that middleware/signed_scope sets."""
+"""The prefix of the user name that middleware/signed_scope.py sets."""
 _ANY_KEYSTONE_USER = "*:*"
 
 
 def is_by_owners_key(environ: Environ) -> bool:
-    """Whether the request comes through a temporary URL or a form that was signed with a key of the account."""
+    """Returns whether the request uses a temporary URL or a form that was signed with a key of the account."""
     return (environ.get(REMOTE_USER) or "").startswith(_BY_OWNERS_KEY)
 
 
 def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
-    """The caller as ACLs and policies name it: the account, the user (`account:user`) and further groups. An anonymous
-    client has no names. owner: the account that owns the container."""
+    """Returns the caller's names in ACLs and policies: the account, the user (`account:user`) and further groups.
+
+    An anonymous client has no names.
+    owner: The account that owns the container.
+    """
     if is_by_owners_key(environ):
         return (owner,)
     identity: Identity | None = environ.get(IDENTITY)
@@ -83,7 +86,7 @@ class _Unavailable(Exception):
 
 
 class Evaluation:
-    """One request against the access settings of its bucket."""
+    """The evaluation of one request against the access settings of its bucket."""
 
     def __init__(self, request: Request, access: BucketAccess) -> None:
         environ = request.environ
@@ -123,7 +126,7 @@ class Evaluation:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _denial(self, authorize: Authorize, acl: str | None) -> Response | None:
-        """Raises _Unavailable."""
+        """Implements denial(). Raises _Unavailable."""
         environ = self._request.environ
         environ[OWNER] = False
         statements = self._decisive(self._access.policy)
@@ -144,18 +147,18 @@ class Evaluation:
     # The policy
 
     def _decisive(self, policy: Policy | None) -> tuple[Statement | None, ...]:
-        """The deciding statement for each permission of the operation. Raises _Unavailable."""
+        """Returns the deciding statement for each permission of the operation. Raises _Unavailable."""
         resource = self._operation.resource
         return tuple(self._decisive_of(policy, each.action, resource, self._values) for each in self._permissions())
 
     def _permissions(self) -> tuple[Permission, ...]:
-        """Raises _Unavailable."""
+        """Returns the required permissions, including those for a tagged object. Raises _Unavailable."""
         operation = self._operation
         is_tagged = operation.if_tagged and stored_tags(self._object_headers().get)
         return operation.permissions + operation.if_tagged if is_tagged else operation.permissions
 
     def _unallowed(self, statements: tuple[Statement | None, ...]) -> list[Permission]:
-        """The permissions that need a grant and for which the policy has no statement. statements: of _decisive()."""
+        """Returns the permissions that need a grant and have no statement in the result of _decisive()."""
         pairs = zip(self._permissions(), statements, strict=True)
         return [each for each, statement in pairs if statement is None and each.granted_by is not GrantedBy.DEFAULT]
 
@@ -167,7 +170,7 @@ class Evaluation:
         return policy.decisive(Asked(self._names, action, resource, partial(values, action), self._is_administrator))
 
     def _is_administrator(self) -> bool:
-        """Whether the auth filter takes the caller for an owner of the caller's own account."""
+        """Returns whether the auth filter regards the caller as an owner of the caller's own account."""
         prefix = self._operation.account.removesuffix(self._owner)
         path = wsgi_of(f"/v1/{prefix}{self._values.account}")
         probe: Environ = {**self._request.environ, "REQUEST_METHOD": "HEAD", "PATH_INFO": path, ACL: None}
@@ -184,7 +187,7 @@ class Evaluation:
     # Grants
 
     def _is_granted(self, statements: tuple[Statement | None, ...]) -> bool:
-        """Whether the policy or the bucket's ACL grants each permission. statements: of _decisive(); none denies."""
+        """Returns whether the policy or the bucket's ACL grants each permission. None of the statements is a Deny."""
         permissions = self._permissions()
         if any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in permissions):
             return False
@@ -228,7 +231,8 @@ class Evaluation:
         return None
 
     def _may_list(self) -> bool:
-        """Whether the caller could find out that the object is missing by a listing with its key as the prefix."""
+        """Returns whether the caller could learn that the object is missing from a listing with its key as the
+        prefix."""
         values = replace(self._values, of_operation={"s3:prefix": (self._operation.key or "",)})
         statement = self._decisive_of(self._access.policy, "s3:ListBucket", self._operation.bucket, values)
         if statement is not None:
@@ -242,7 +246,7 @@ class Evaluation:
         return self._object().headers if self._operation.key is not None else {}
 
     def _object(self) -> ObjectInfo:
-        """The object or version in the request's path. Raises _Unavailable."""
+        """Returns information about the object or version in the request's path. Raises _Unavailable."""
         if self._stored is None:
             environ = self._request.environ
             path, infos = client_path_of(environ), environ.get(INFO)
@@ -257,7 +261,7 @@ class Evaluation:
     # The container's read and write lists
 
     def _effective_list(self, acl: str | None) -> str | None:
-        """The entries of a list that count under the bucket's ownership and public access block."""
+        """Returns the entries of a list that are in effect under the bucket's ownership and public access block."""
         if not acl or self._access.ownership == ENFORCED:
             return None
         if IGNORE_PUBLIC_ACLS not in self._access.blocks:
@@ -280,7 +284,7 @@ class Evaluation:
 
 
 def _is_public(entry: str) -> bool:
-    """Whether an entry of a list is about anonymous clients or about every authenticated user."""
+    """Returns whether an entry of a list applies to anonymous clients or to every authenticated user."""
     return entry.startswith(lists.REFERRER) or entry == _ANY_KEYSTONE_USER
 
 

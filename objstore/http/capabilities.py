@@ -1,6 +1,7 @@
-"""What this cluster can do: each filter and server registers its section once, and /info serves them all (A5.10).
+"""The registry of the cluster's capabilities. Each filter and server registers its section, and GET /info lists all.
 
-One registry per process, filled while the pipeline is built, before any fork; nobody writes afterwards.
+There is one registry per process. It is filled while the pipeline is built, before any fork, and is read-only
+afterwards.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ class Capabilities:
         self._admin: dict[str, dict[str, Any]] = {}
 
     def register(self, section: str, **facts: Any) -> None:
-        """Facts that anybody may see. A second call for a section adds to it. Values must be JSON."""
+        """Registers public values, which must be valid in JSON. A second call for a section adds to it."""
         _check(section)
         self._public.setdefault(section, {}).update(facts)
 
     def register_admin(self, section: str, **facts: Any) -> None:
-        """Facts for a signed request only; they appear under `admin`."""
+        """Registers values that only a signed request can see. They appear under `admin`."""
         _check(section)
         self._admin.setdefault(section, {}).update(facts)
 
@@ -32,9 +33,9 @@ class Capabilities:
         return section in self._public
 
     def collect(self, admin: bool = False, disallowed: Iterable[str] = ()) -> dict[str, Any]:
-        """A copy of the public facts, and the admin ones where asked for.
+        """Returns a copy of the public values, and of the admin values if requested.
 
-        disallowed: `section`, or `section.fact` for one fact; these are left out of the public part.
+        disallowed: Entries of the form `section` or `section.name`, which are left out of the public part.
         """
         withheld = list(disallowed)
         facts: dict[str, Any] = copy.deepcopy(self._public)

@@ -1,7 +1,7 @@
-"""The HTTP/1.1 client of the servers among themselves: pooled keep-alive connections, green or without waiting.
+"""The HTTP/1.1 client that the cluster's servers use among themselves, with pooled keep-alive connections.
 
-This module is what others import: a whole exchange in one call, and the parts of which it is made (http/pool.py,
-http/peer_connection.py, http/connecting.py, http/peer_errors.py) for who feeds a body or many peers at once.
+Other packages import this module. request() performs a whole exchange in one call. Callers that stream a body or serve
+many peers at once use the pool, the connection and the errors, which are re-exported here.
 """
 
 from __future__ import annotations
@@ -49,8 +49,11 @@ def request(
     timeout_s: float,
     max_body_bytes: int,
 ) -> tuple[ResponseHead, bytes]:
-    """One whole exchange. Once more on a new connection when a reused one turns out dead before any byte of answer. A
-    request that is given up does not arrive later (Connection.abort)."""
+    """Performs one exchange and returns the response's head and body.
+
+    If a reused connection proves dead before any byte of the response, the request is repeated once on a new
+    connection. The unsent part of an abandoned request is never delivered later (PeerConnection.abort).
+    """
     headers = list(headers)
     connection = pool.connect(host, port, connect_timeout_s)
     try:
@@ -79,9 +82,9 @@ def _exchange(
                 break
         else:
             raise BadResponse(f"more than {_INTERIM_AT_MOST} interim responses")
-        answer = connection.read_all(max_body_bytes, timeout_s)
+        response_body = connection.read_all(max_body_bytes, timeout_s)
     except BaseException:
         connection.abort()
         raise
     connection.release()
-    return head, answer
+    return head, response_body

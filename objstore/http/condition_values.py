@@ -1,4 +1,4 @@
-"""The values that a request has for the condition keys of policies (core/condition_keys).
+"""The values that a request has for the condition keys of policies (authz/policy/condition_keys.py).
 
 Keys about the caller and the connection have the values that AWS gives them on a direct call. Keys about the operation
 come from the parsed Operation, and only for the actions that have them.
@@ -26,7 +26,7 @@ _DEFAULT_REGION = "us-east-1"
 class ConditionValues:
     """The condition values of one request.
 
-    names: the caller's names (bucket_rules.names_of); empty for an anonymous client.
+    names: the caller's names (evaluation.names_of); empty for an anonymous client.
     owner: the account that owns the bucket, as policies name it.
     of_operation: Operation.values.
     stored: returns the stored headers of the object.
@@ -39,7 +39,7 @@ class ConditionValues:
     stored: Callable[[], Mapping[str, str]]
 
     def __call__(self, action: str, key: str) -> Sequence[str]:
-        """With the action bound, this is a policy_conditions.Facts."""
+        """Returns the values of a key. With the action bound, this method is a ConditionLookup."""
         read = _READERS.get(key)
         if read is not None:
             value = read(self)
@@ -133,4 +133,4 @@ _READERS: Mapping[str, Callable[[ConditionValues], str | None]] = {
     "s3:signatureversion": _signature_version,
     "s3:x-amz-content-sha256": _content_sha256,
 }
-"""One for each of condition_keys.OF_EVERY_ACTION."""
+"""The reader for each key in condition_keys.OF_EVERY_ACTION."""

@@ -1,4 +1,4 @@
-"""New TCP connections to peers, by address or by name."""
+"""Opens TCP connections to peers, by address or by name."""
 
 from __future__ import annotations
 
@@ -16,17 +16,20 @@ from objstore.runtime.listen import shown
 
 S = TypeVar("S")
 Begin = Callable[[PlainStream, float], S]
-"""(connection, deadline) -> what is wanted of it, such as a TLS session. Closes it where it raises ConnectFailed."""
+"""Takes a new connection and a deadline, and sets up something on it, such as a TLS session. If it raises
+ConnectFailed, it has closed the connection."""
 
 
 def connected(host: str, port: int, timeout_s: float) -> PlainStream:
-    """A new TCP connection. host: an IP address, or a name, whose addresses are tried one after the other; timeout_s
-    is for all of them. Raises ConnectFailed."""
-    return connect_and(_nothing_more, host, port, timeout_s)
+    """Opens a TCP connection to an IP address or a name. Raises ConnectFailed.
+
+    The addresses of a name are tried one after another, and timeout_s covers all of them.
+    """
+    return connect_and(_no_setup, host, port, timeout_s)
 
 
 def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
-    """What begin makes of a new connection. An address where that fails gives way to the next one as well."""
+    """Opens a connection and returns the result of `begin`. If `begin` fails, the next address is tried as well."""
     deadline = monotonic() + timeout_s
     try:
         addresses = addresses_of(host, port, timeout_s)
@@ -38,18 +41,20 @@ def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
 
 
 def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
-    """As connect_and(), at the first of the addresses that lets it. peer: how errors name it. Raises the last one's
-    ConnectFailed."""
-    for address, turn_ends in in_turn(addresses, deadline):
+    """Works like connect_and() on a list of addresses. If all fail, it raises the last one's ConnectFailed.
+
+    peer: The name of the peer in error messages.
+    """
+    for address, attempt_deadline in in_turn(addresses, deadline):
         try:
-            return begin(_connected_to(address, peer, turn_ends), turn_ends)
+            return begin(_connected_to(address, peer, attempt_deadline), attempt_deadline)
         except ConnectFailed:
             if address is addresses[-1]:
                 raise
     raise AssertionError("a name has at least one address")
 
 
-def _nothing_more(plain: PlainStream, _: float) -> PlainStream:
+def _no_setup(plain: PlainStream, _: float) -> PlainStream:
     return plain
 
 

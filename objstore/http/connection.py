@@ -1,8 +1,8 @@
-"""A client's connection: heads come in, exchanges are run, and between them nothing is held but this object.
+"""The server's side of a client connection, which reads request heads and runs one exchange after another.
 
-A connection that waits for its next head (idle, or with half of one), for the end of a body that nobody wants, or for
-its client to close, has no green thread: its Watch wakes it, and the server lends it a worker for as long as there is
-something to do. Every head has a deadline from its first byte on.
+A connection has no green thread while it waits for a head or the rest of one, for the end of an unread body, or for the
+client to close. Its Watch wakes it, and the server assigns it a worker for as long as it has work. Every head has a
+deadline, counted from its first byte.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ from objstore.runtime.green import TimedOut, monotonic
 __all__ = ["ServerConnection"]
 
 _RECEIVE_BYTES = 16384
-_TURNS = 8
-"""Exchanges in a row before other connections get their turn."""
+_EXCHANGES_PER_YIELD = 8
+"""The number of consecutive exchanges after which a connection yields to the others."""
 _BARE = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_URI_TOO_LONG)
-"""Statuses that Swift's HTTP layer answers without Date and text."""
+"""The statuses that Swift's HTTP layer sends without a Date header or a body."""
 
 
 class ConnectionOwner(Host, Protocol):
@@ -63,8 +63,8 @@ class ServerConnection:
         "_scanner",
         "_held",
         "_lines",
-        "_unwanted",
-        "_is_ending",
+        "_unread_bytes",
+        "_is_lingering",
         "_ends_at",
         "_client",
         "_proxied",
@@ -72,22 +72,25 @@ class ServerConnection:
         "_is_late",
         "_is_drained",
         "_may_drain",
-        "_has_answered",
+        "_has_responded",
         "is_closed",
     )
 
     def __init__(
         self, server: ConnectionOwner, stream: Stream, client: tuple[str, str], proxied: PlainStream | None = None
     ) -> None:
-        """client: its address and port. proxied: the plain socket whose first bytes are a
-        PROXY line, where the server asks for one."""
+        """Takes over an accepted connection.
+
+        client: The client's address and port.
+        proxied: The plain socket, if the server requires a PROXY line as its first bytes.
+        """
         self._server = server
         self._stream = stream
         self._scanner = HeadScanner(server.limits.head)
         self._held = b""
         self._lines: LineAnswers | None = None
-        self._unwanted = 0
-        self._is_ending = False
+        self._unread_bytes = 0
+        self._is_lingering = False
         self._ends_at = 0.0
         self._client = client
         self._proxied = proxied
@@ -95,47 +98,50 @@ class ServerConnection:
         self._is_late = False
         self._is_drained = False
         self._may_drain = isinstance(stream, PlainStream)
-        self._has_answered = False
+        self._has_responded = False
         self.is_closed = False
 
     # Waiting for a head. The hub calls switch() and throw().
 
     def park(self) -> None:
-        """Wait for the next head without a green thread."""
-        # The edge that ends this wait is kept nowhere: whoever is woken has to read before he may call it quiet.
+        """Waits for the next head without a green thread."""
+        # The readiness edge that ends this wait is not recorded, so the worker must read before it assumes no data.
         self._is_drained = False
         self._server.parked[self] = None
         self._stream.watch.when_readable(self, self._head_deadline)
 
     def switch(self) -> None:
-        """There is something to read."""
+        """Resumes the connection because data is available."""
         self._server.parked.pop(self, None)
         self._server.work_on(self)
 
     def throw(self, _: BaseException) -> None:
-        """The head's deadline has passed."""
+        """Resumes the connection because the head's deadline has passed."""
         self._is_late = True
         self.switch()
 
     @property
     def is_between_requests(self) -> bool:
-        """Its client has an answer and has sent nothing since. A new connection is not: its request is on the way."""
-        if not self._has_answered or not self._scanner.is_empty or self._unwanted or self._is_ending:
+        """Whether the client has had a response and sent nothing since.
+
+        This is false for a new connection, whose first request is on its way.
+        """
+        if not self._has_responded or not self._scanner.is_empty or self._unread_bytes or self._is_lingering:
             return False
         try:
             return not (isinstance(self._stream, PlainStream) and self._stream.peek())
         except OSError:
-            # The client is gone: there will be no request.
+            # The client has disconnected, so no request will follow.
             return True
 
     def evict(self) -> None:
-        """Close a parked connection."""
+        """Closes a parked connection."""
         self._stream.watch.forget_reader()
         self._server.parked.pop(self, None)
         self.close()
 
     def abort(self) -> None:
-        """End whatever runs: its next read or write fails."""
+        """Ends a running exchange by making its next read or write fail."""
         try:
             self._stream.shut_down()
         except OSError:
@@ -147,10 +153,10 @@ class ServerConnection:
             self._stream.close()
             self._server.closed(self)
 
-    # Working, in a worker's green thread
+    # Serving requests, in a worker's green thread
 
     def run(self) -> None:
-        """Serve what is there; returns with the connection parked or closed."""
+        """Serves the available requests. On return, the connection is parked or closed."""
         try:
             self._serve()
         except HeadError as error:
@@ -162,19 +168,19 @@ class ServerConnection:
                 self.close()
 
     def _serve(self) -> None:
-        for turn in itertools.count(1):
+        for count in itertools.count(1):
             if self._lines is not None:
-                if not self._answer_lines(self._lines):
+                if not self._serve_lines(self._lines):
                     return
             elif (head := self._next_head()) is None or not self._exchange(head):
                 return
-            self._has_answered = True
-            if turn % _TURNS == 0:
-                # A client that pipelines, or answers faster than we ask, does not keep the others waiting.
+            self._has_responded = True
+            if count % _EXCHANGES_PER_YIELD == 0:
+                # A client that pipelines, or always has its next request ready, must not starve the others.
                 green.sleep(0)
 
     def _next_head(self) -> RequestHead | None:
-        """The next head, or None when the connection is parked or closed."""
+        """Returns the next head, or None if the connection has been parked or closed."""
         if self._proxied is not None and not self._read_proxy_line(self._proxied):
             return None
         while True:
@@ -182,7 +188,7 @@ class ServerConnection:
             if data:
                 self._held = b""
             elif self._is_late:
-                if not (self._scanner.is_empty or self._is_ending):
+                if not (self._scanner.is_empty or self._is_lingering):
                     raise HeadError(HTTPStatus.REQUEST_TIMEOUT, "the request head did not arrive in time")
                 self.close()
                 return None
@@ -194,20 +200,20 @@ class ServerConnection:
                 if data is None:
                     self._park_or_end()
                     return None
-                # A short read took all there was: whatever comes after it makes an edge of its own.
+                # A short read emptied the socket, so any later data raises a new edge.
                 self._is_drained = len(data) < _RECEIVE_BYTES and self._may_drain
                 if not data:
                     self.close()
                     return None
-            if self._is_ending:
-                if not self._read_away():
+            if self._is_lingering:
+                if not self._extend_linger():
                     self.close()
                     return None
-                # Who sends faster than we read does not keep the others waiting.
+                # A client that sends faster than we read must not starve the others.
                 green.sleep(0)
                 continue
-            if self._unwanted:
-                self._pass_over(data)
+            if self._unread_bytes:
+                self._skip_unread(data)
                 if len(data) == _RECEIVE_BYTES:
                     green.sleep(0)  # A client that sends faster than we discard must not occupy the worker.
                 continue
@@ -218,8 +224,8 @@ class ServerConnection:
                 self._held = found[1]
                 return parse_request(found[0], self._server.limits.head)
 
-    def _answer_lines(self, lines: LineAnswers) -> bool:
-        """Answer the questions that have come; False when the connection is parked or closed."""
+    def _serve_lines(self, lines: LineAnswers) -> bool:
+        """Serves the line requests that have arrived. Returns False if the connection has been parked or closed."""
         limits = self._server.limits
         is_quiet = self._is_drained and self._stream.watch.is_quiet
         data = b"" if self._is_late else None if is_quiet else self._stream.try_recv(_RECEIVE_BYTES)
@@ -239,11 +245,11 @@ class ServerConnection:
             return False
         return True
 
-    def _pass_over(self, data: bytes) -> None:
-        """Throw away what belongs to the body that nobody wants."""
-        self._held = data[self._unwanted :]
-        self._unwanted = max(0, self._unwanted - len(data))
-        if not self._unwanted:
+    def _skip_unread(self, data: bytes) -> None:
+        """Discards the bytes that belong to the unread body of the previous request."""
+        self._held = data[self._unread_bytes :]
+        self._unread_bytes = max(0, self._unread_bytes - len(data))
+        if not self._unread_bytes:
             self._head_deadline = monotonic() + self._server.limits.keepalive_timeout_s
 
     def _park_or_end(self) -> None:
@@ -253,7 +259,7 @@ class ServerConnection:
             self.park()
 
     def _read_proxy_line(self, plain: PlainStream) -> bool:
-        """Take the PROXY line off the socket; False when it is not there yet, and the connection parked or closed."""
+        """Consumes the PROXY line. Returns False, with the connection parked or closed, if the line has not arrived."""
         seen = plain.peek(LINE_BYTES)
         end = 0 if seen is None else seen.find(b"\n") + 1
         if seen is not None and not end and (len(seen) == LINE_BYTES or not b"PROXY ".startswith(seen[:6])):
@@ -273,7 +279,7 @@ class ServerConnection:
         return True
 
     def _exchange(self, head: RequestHead) -> bool:
-        """Run one exchange; whether the connection goes on."""
+        """Runs one exchange and returns whether the connection can continue."""
         limits = self._server.limits
         first, self._held = self._held, b""
         if first or head.content_length != 0:
@@ -306,7 +312,7 @@ class ServerConnection:
             self._head_deadline = monotonic() + limits.keepalive_timeout_s
             return True
         if not body.is_done and exchange.is_reusable and (unwanted := body.on_its_way):
-            self._unwanted = unwanted
+            self._unread_bytes = unwanted
             self._head_deadline = monotonic() + limits.client_timeout_s
             return True
         if not exchange.is_reusable or not self._discard(body):
@@ -318,7 +324,7 @@ class ServerConnection:
         return True
 
     def _environ(self, head: RequestHead, body: RequestInput) -> Environ:
-        """Raises HeadError."""
+        """Builds the request's environ. Raises HeadError if its forwarding headers contradict each other."""
         environ = {
             **self._server.environ,
             **head.fields,
@@ -337,7 +343,7 @@ class ServerConnection:
         return environ
 
     def _discard(self, body: RequestInput) -> bool:
-        """Read away what the application left of the request body; False when that is too much or too slow."""
+        """Discards the rest of the request body. Returns False if that is too large or arrives too slowly."""
         if body.is_done:
             return True
         left = self._server.limits.discard_bytes
@@ -352,7 +358,7 @@ class ServerConnection:
             return False
 
     def _refuse(self, error: HeadError) -> None:
-        """The HTTP layer's own answer to a head that it does not pass on."""
+        """Sends the HTTP layer's own error response to a head that is not passed to the application."""
         headers = [("Connection", "close")]
         text = b""
         if error.status not in _BARE:
@@ -363,27 +369,29 @@ class ServerConnection:
         headers.append(("Content-Length", str(len(text))))
         self._server.logger.info("status=%d client=%s: %s", error.status, self._client[0], error.reason)
         try:
-            answer = head_bytes(f"HTTP/1.1 {status_line(error.status)}", headers) + text
-            self._stream.send(answer, self._server.limits.linger_s)
+            response = head_bytes(f"HTTP/1.1 {status_line(error.status)}", headers) + text
+            self._stream.send(response, self._server.limits.linger_s)
             self._linger()
         except (OSError, TimedOut):
             pass
 
     def _linger(self) -> None:
-        """Say no more, then read on: closing on unread bytes would reset the connection under the answer.
+        """Starts a lingering close: shuts down the sending side and keeps reading until the client closes.
 
-        Until the client closes, which it does when it has read the answer: many send all they have first. One that is
-        silent for linger_s has nothing on its way; after linger_most_s whoever still sends is not going to read."""
+        Closing with unread bytes would reset the connection, and the client could lose the response. Many clients send
+        their whole request before they read. A client that sends nothing for linger_s has nothing in flight, and one
+        that is still sending after linger_most_s is not going to read.
+        """
         limits = self._server.limits
         self._stream.shut_down_writing()
         self._held, self._proxied = b"", None
-        self._is_ending, self._is_late = True, False
+        self._is_lingering, self._is_late = True, False
         self._ends_at = monotonic() + limits.linger_most_s
-        self._read_away()
+        self._extend_linger()
         self._next_head()
 
-    def _read_away(self) -> bool:
-        """The client has sent something after its last answer: it may go on. False when it did so for too long."""
+    def _extend_linger(self) -> bool:
+        """Extends the lingering close after the client has sent more. Returns False once linger_most_s has passed."""
         now_s = monotonic()
         self._head_deadline = min(now_s + self._server.limits.linger_s, self._ends_at)
         return now_s < self._ends_at

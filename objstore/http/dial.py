@@ -1,7 +1,7 @@
-"""Connecting to services outside of the cluster: TCP or TLS, directly or through a forward proxy.
+"""Connects to services outside the cluster over TCP or TLS, directly or through a forward proxy.
 
-Within the cluster nothing of this is needed: http/connecting.py is enough. A Route is what a pool of connections
-dials with; http/outgoing.py makes one for http and one for https.
+A connection pool dials with a Route. The external client creates one for http and one for https. Connections within the
+cluster need only http/client/connecting.py.
 """
 
 from __future__ import annotations
@@ -24,14 +24,18 @@ __all__ = ["Route", "secured"]
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """tls: None for plain HTTP. proxy: address of a forward proxy; with TLS it is asked for a tunnel (RFC 9110 9.3.6),
-    without it gets the requests themselves."""
+    """The way to reach a service.
+
+    tls: The TLS context, or None for plain HTTP.
+    proxy: The address of a forward proxy. With TLS it provides a tunnel (RFC 9110 9.3.6); without TLS it receives the
+    requests themselves.
+    """
 
     tls: ssl.SSLContext | None = None
     proxy: tuple[str, int] | None = None
 
     def dial(self, host: str, port: int, timeout_s: float) -> PeerStream:
-        """A connection, TLS handshake done. timeout_s: for all steps together. Raises ConnectFailed."""
+        """Opens a connection and completes any TLS handshake, all within timeout_s. Raises ConnectFailed."""
         to = self.proxy or (host, port)
         if self.tls is None:
             return connected(*to, timeout_s)
@@ -59,9 +63,10 @@ class Route:
 
 
 def secured(plain: PlainStream, context: ssl.SSLContext, host: str, deadline: float) -> TlsStream:
-    """TLS over a connection, with a server known as host. The connection stays the caller's when it fails.
+    """Starts TLS on a connection to the server named host. After a failure, the caller must close the connection.
 
-    Raises ConnectFailed (why there is no session), TimedOut."""
+    Raises ConnectFailed with the reason, or TimedOut.
+    """
     stream = TlsStream(plain, context, host)
     try:
         stream.shake_hands(deadline)
@@ -79,7 +84,7 @@ def _why(error: OSError) -> str:
 
 
 def _tunnel(plain: PlainStream, peer: str, proxy: str, deadline: float) -> None:
-    """Have a proxy connect the stream to peer. Raises OSError, TimedOut, ConnectFailed."""
+    """Requests a tunnel to the peer from the forward proxy. Raises OSError, TimedOut or ConnectFailed."""
     plain.send(head_bytes(f"CONNECT {peer} HTTP/1.1", [("Host", peer)]), max(0.0, deadline - monotonic()))
     scanner = HeadScanner(RESPONSE_LIMITS)
     found = None

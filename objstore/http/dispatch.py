@@ -1,6 +1,6 @@
-"""The WSGI boundary of a backend server: method → handler, errors → responses, one broad except, one OPTIONS.
+"""The WSGI boundary of a storage server, which dispatches on the method, maps errors to responses and serves OPTIONS.
 
-Account, container and object apps are a table of handlers given to BackendApp. See doc/formats/servers.md.
+The account, container and object servers are each a table of handlers in a BackendApp. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -20,9 +20,11 @@ Handler = Callable[[Request], Response]
 
 
 class BackendApp:
-    """handlers: by method. replication_handlers: REPLICATE and its like.
+    """A WSGI application that dispatches requests to handlers.
 
-    replication_server: True serves only replication_handlers (and OPTIONS), False hides them, None serves all.
+    handlers: The handler of each method.
+    replication_handlers: The handlers of REPLICATE and similar methods.
+    replication_server: True serves only the replication handlers and OPTIONS, False hides them, and None serves all.
     """
 
     def __init__(
@@ -35,7 +37,7 @@ class BackendApp:
         replication_server: bool | None = None,
         logger: logging.Logger,
     ) -> None:
-        """own_handlers: of methods that servers of ours alone know; the Allow header does not name them."""
+        """own_handlers serves the methods that Swift does not have. The Allow header omits them."""
         self._handlers: dict[str, Handler] = {}
         if replication_server is not True:
             self._handlers.update(handlers)

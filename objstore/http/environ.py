@@ -1,6 +1,7 @@
-"""The typed services and facts that travel in a WSGI environ, and nothing else may be put there by name.
+"""The keys, types and services that filters and the proxy share through the WSGI environ.
 
-Middleware never imports the proxy: what it needs of it stands here. Keys are module constants; accessors give types.
+Middleware never imports the proxy. It uses the service protocols that are defined here. The docstring of each key gives
+the type and meaning of its value. A key that concerns only one feature may be defined in that feature's module.
 """
 
 from __future__ import annotations
@@ -19,97 +20,100 @@ WSGIApp = Callable[[Environ, StartResponse], Iterable[bytes]]
 
 TRANSACTION_ID = "objstore.trans_id"
 AUTHORIZE = "objstore.authorize"
-"""Authorize: set by an auth filter, called by the proxy (or a filter) once it knows the container's ACL."""
+"""An Authorize callback. An auth filter sets it, and the proxy or a filter calls it once the container's ACL is
+known."""
 AUTHORIZE_OVERRIDE = "objstore.authorize_override"
-"""True: an earlier filter has authorized this request (temporary URLs, internal requests)."""
+"""True if an earlier filter has authorized this request, as for temporary URLs and internal requests."""
 OWNER = "objstore.owner"
-"""True: the user owns the account and may see and set its privileged headers."""
+"""True if the user owns the account and may see and set its privileged headers."""
 GROUND = "objstore.ground"
-"""core.grounds.Ground: why an auth filter, or the container's access settings, have let this request in. Of a refusal
-it is there where a rule forbids it, and not where none allows it."""
+"""The AccessReason why an auth filter or the container's access settings allowed this request. After a refusal it is
+present if a rule forbids the request, and absent if merely no rule allows it."""
 RESELLER = "objstore.reseller"
-"""True: the user administers every account and may see how the system keeps a container."""
+"""True if the user administers every account and may see a container's internal state."""
 BEGAN_S = "objstore.began_s"
-"""When the client's request came of which this one is a part, in seconds since 1970; absent for a whole one. A token
-that was good then is good for all parts, however long they take."""
+"""The arrival time of the client request that this subrequest is part of, in seconds since 1970; otherwise absent. A
+token that was valid then is valid for all parts, however long they take."""
 ACL = "objstore.acl"
-"""The ACL text that applies, set just before AUTHORIZE is called; None when there is none."""
+"""The text of the applicable ACL, or None. It is set just before AUTHORIZE is called."""
 INFO = "objstore.info"
-"""InfoService: there before the first filter of a pipeline (config.loader.load_app)."""
+"""The InfoService. It is set before the first filter of a pipeline runs (config.loader.load_app)."""
 DELETIONS = "objstore.deletions"
-"""DeletionService: there before the first filter, too."""
+"""The DeletionService. It is set before the first filter runs."""
 BUCKET_NAMES = "objstore.bucket_names"
-"""BucketNames: there before the first filter, too; absent in a daemon."""
+"""The BucketNames service. It is set before the first filter runs, and is absent in a daemon."""
 SMALL_OBJECTS = "objstore.small_objects"
-"""SmallObjectService: there before the first filter of a pipeline in which it may be used; absent elsewhere."""
+"""The SmallObjectService. It is set before the first filter runs, in the pipelines that may use it."""
 CACHE = "objstore.cache"
-"""CacheService; absent when no cache filter is configured."""
+"""The CacheService. It is absent if no cache filter is configured."""
 TEMP_URL_PREFIX = "objstore.temp_url_prefix"
-"""Text: a temporary URL has let this request through, and others of names that begin so in the same container."""
+"""The name prefix of the temporary URL that authorized this request. The URL covers all names with that prefix in the
+same container."""
 SYNCED = "objstore.synced"
-"""True: another cluster brings what it has, with its own timestamps and without anybody's rights. The segments of a
-manifest are looked at all the same, by the system; a static link is believed: it is checked whenever it is read."""
+"""True if the request is container sync from another cluster, which has its own timestamps and no user. The system
+still checks the segments of a manifest. A static symlink is accepted unchecked, because every read checks it."""
 SOURCE = "objstore.source"
-"""Short text: which filter made this subrequest; None for a client's own."""
+"""A short name of the filter that made this subrequest. It is None for a client's own request."""
 FINISH = "objstore.finish"
-"""list of Finish callbacks; the server calls them when the response is out or has failed."""
+"""A list of Finish callbacks, which the server calls when the response has been sent or has failed."""
 PATH = "objstore.path"
-"""(PATH_INFO, ClientPath | None): the parse of client_path_of, valid while PATH_INFO is the same text."""
+"""The cached result of client_path_of(), as (PATH_INFO, ClientPath | None). It is valid until PATH_INFO changes."""
 CONTENT_TYPE_PARAMETERS = "objstore.content_type_parameters"
-"""What a filter has the proxy add to an object's content type, such as `;swift_bytes=5`: no client may say that."""
+"""Parameters that the proxy adds to an object's content type for a filter, such as `;swift_bytes=5`. Clients may not
+send them."""
 UPLOAD_FOOTERS = "objstore.upload_footers"
-"""UploadFooters of an object PUT whose body a filter changes on its way; absent for most."""
+"""The UploadFooters of an object PUT whose body a filter processes in transit. It is usually absent."""
 BEFORE_COMMIT = "objstore.before_commit"
-"""BeforeCommit of an object PUT; absent for most."""
+"""The BeforeCommit callback of an object PUT. It is usually absent."""
 CONDITION = "objstore.condition"
-"""BeforeCommit of an object PUT, POST or DELETE: what has to hold of the object as it is, and still when it is written.
-It may be asked several times, and changes nothing; absent for most."""
+"""A BeforeCommit callback with the precondition of an object PUT, POST or DELETE, which must still hold when the write
+takes effect. It may be called several times and has no side effects. It is usually absent."""
 SETTLES = "objstore.settles"
-"""True: a filter is about to refuse a conditional write by what this read of an object finds. Earlier such writes that
-got no answer are settled first (proxy/settlement.py)."""
+"""True if a filter will refuse a conditional write based on this object read. In-doubt conditional writes are then
+resolved first (proxy/consistency/in_doubt_writes.py)."""
 NEVER_EXPIRES = "objstore.never_expires"
-"""True: X-Delete-At and -After of this object PUT are checked and not stored. A filter keeps them elsewhere."""
+"""True if X-Delete-At and X-Delete-After of this object PUT are validated but not stored. A filter keeps them."""
 META_VALUE_LENGTH = "objstore.meta_value_length"
-"""How long a value of an object's metadata may be in this request, where that is not what the cluster says."""
+"""The maximum length of an object's metadata values in this request, if it differs from the cluster's limit."""
 HIDDEN = "objstore.hidden"
-"""Hidden: what this request is about lies in the bucket's container of uploads; absent for most."""
+"""A HiddenTarget, if the request's target is in the bucket's hidden container of uploads. It is usually absent."""
 SEGMENTS = "objstore.segments"
-"""Sequence of KnownSegment: those of the manifest that this PUT is to store; absent where a client sends one."""
+"""The KnownSegments of the manifest that this PUT stores. It is absent if the client sends the manifest."""
 KEYRING = "objstore.keyring"
-"""What a keymaster has for the encryption behind it (middleware/encryption/keyring.Keyring)."""
+"""The Keyring that a keymaster provides to the encryption filter behind it (middleware/encryption/keyring.py)."""
 S3_REQUEST = "objstore.s3_request"
-"""S3Request: a client of the S3 API asks, and requests of the pipeline are made to answer it; absent for all others.
-Versions of objects follow S3's rules then (middleware/versioning/s3_objects)."""
+"""The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
+rules (middleware/versioning/s3_objects.py)."""
 OPERATION = "objstore.operation"
-"""core.operation.Operation: the request as it was before a filter rewrote it (http/operations); absent for most."""
+"""The Operation that the request was before a filter rewrote it (authz/request_parser.py). It is usually absent."""
 COPY_SOURCE = "objstore.copy_source"
-"""Text: the source of the copy that this PUT stores, as the condition key s3:x-amz-copy-source has it."""
+"""The source of the copy that this PUT stores, as the value of the condition key s3:x-amz-copy-source."""
 COPIES_TAGS = "objstore.copies_tags"
-"""Present if this GET reads the source of a copy that takes the source's tags along."""
+"""Present if this GET reads the source of a copy that inherits the source's tags."""
 REGION = "objstore.region"
-"""Text: the store's S3 region; absent in a pipeline without the S3 API."""
+"""The store's S3 region. It is absent in a pipeline without the S3 API."""
 TAKES_ROWS = "objstore.takes_rows"
-"""True: of a listing that is made or changed on its way, the rows will do for a body (listing_rows.ListingRows)."""
+"""True if the caller accepts a ListingRows as the body of a listing that a filter builds or changes."""
 SESSION = "objstore.session"
-"""http.access_keys.Session: who asks has signed with temporary keys; absent for all others."""
+"""The CredentialSession, if the request is signed with temporary credentials."""
 IS_S3 = "objstore.is_s3"
-"""There where a client of the S3 API asks, from the moment on when that is known, whatever becomes of the request."""
+"""Present from the moment that the request is recognized as an S3 request, whatever its outcome."""
 DELETE_MARKER = "x-backend-delete-marker"
-"""A header of answers to such a request, `true`: it found, made or removed a delete marker."""
+"""A response header for S3 subrequests. It is `true` if the request found, created or removed a delete marker."""
 NOTE = "objstore.note"
-"""NoteOf: takes what there is to count of this exchange, with less work than a FINISH callback; absent for many."""
+"""An EnvironRecorder that receives this exchange's statistics. It is cheaper than a FINISH callback, and optional."""
 SCRIPTS = "objstore.scripts"
-"""ScriptRules: there where the page of another origin asks that the cluster lets use its accounts."""
+"""The CorsService. It is present for requests from an origin that the cluster allows to use its accounts."""
 CLIENT_HOST = "objstore.client_host"
-"""The Host that the client sent, where a filter has put another in its place; absent elsewhere."""
+"""The Host header that the client sent, if a filter has replaced it."""
 REMOTE_USER = "REMOTE_USER"
 RAW_TARGET = "objstore.raw_target"
-"""The request target exactly as it came, as a WSGI string."""
+"""The request target exactly as it was received, as a WSGI string."""
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What the server knows once an exchange is over. Times in seconds, sizes in bytes of body."""
+    """The statistics of a finished exchange. Times are in seconds, and sizes count the bytes of the bodies."""
 
     status: int
     bytes_received: int
@@ -117,12 +121,12 @@ class Outcome:
     elapsed_s: float
     first_byte_s: float
     is_complete: bool
-    """False: the connection broke, or the body failed, before the response was out."""
+    """False if the connection broke or the body failed before the whole response was sent."""
 
 
 Finish = Callable[[Outcome], None]
 Ended = tuple[str, str, bool, int, int, float, float | None, float]
-"""Of an exchange that nobody has looked at yet: method, then what outcome_of() takes."""
+"""The raw record of a finished exchange: the method, followed by the arguments of outcome_of()."""
 Note = Callable[[Ended], None]
 NoteOf = Callable[[Environ, Ended], None]
 
@@ -130,54 +134,68 @@ NoteOf = Callable[[Environ, Ended], None]
 def outcome_of(
     status: str, is_complete: bool, received: int, sent: int, began: float, first: float | None, ended: float
 ) -> Outcome:
-    """status: the line without the version, "" when none was sent. began: when the request's head had come. first: when
-    the first byte of the answer was sent; None: never."""
+    """Computes the outcome of an exchange from its raw record.
+
+    status: The status line without the version, or "" if none was sent.
+    began: When the request's head arrived.
+    first: When the first byte of the response was sent, or None if it never was.
+    """
     code = status[:3]
     first_byte_s = (ended if first is None else first) - began
     return Outcome(int(code) if code.isdigit() else 0, received, sent, ended - began, first_byte_s, is_complete)
 
 
 class InfoService(Protocol):
-    """What middleware asks of the proxy. Answers come from the cache where it is valid."""
+    """The proxy's information about accounts, containers and objects. Results come from the cache while it is valid."""
 
     def account(self, environ: Environ, account: str, *, fresh: bool = False) -> AccountInfo: ...
 
     def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
-        """fresh: as it is now. What a container holds changes without anybody bumping what is cached."""
+        """Returns information about a container.
+
+        fresh: Bypass the cache. A container's contents change without invalidating the cached entry.
+        """
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        """As a quorum of its servers has it at this moment, and never from the cache. Where versions are kept: the
-        current one."""
+        """Returns the current version of an object as a quorum of its replicas reports it, never from the cache."""
 
 
 class DeletionService(Protocol):
-    """The expirer's queue, as middleware uses it."""
+    """The interface through which middleware adds to the expirer's queue."""
 
     def delete_later(self, environ: Environ, account: str, container: str, objects: Sequence[str]) -> bool:
-        """Queue objects as they are now; whether a quorum of the queue's servers has every entry. Nobody is asked
-        whether the client may delete them."""
+        """Queues the objects, in their current state, for deletion. This method performs no authorization.
+
+        Returns whether a quorum of the queue's replicas has every entry.
+        """
 
 
 class BucketNames(Protocol):
-    """Names of buckets, unique in the cluster. Whoever has one is an account of the Storage API. A name whose container
-    is gone is free again."""
+    """The cluster-wide table of bucket names, which maps each to a Swift account. A deleted container's name is
+    free."""
 
     def owner(self, environ: Environ, bucket: str) -> str | None:
-        """The account that has a name, as it was a few seconds ago; None: nobody, as far as is known."""
+        """Returns the account that owns a name, or None if no owner is known. The result can be a few seconds old."""
 
     def claim(self, environ: Environ, bucket: str, account: str) -> str | None:
-        """Take a name for an account; the account that has it now, which may be another. None: too few servers answer
-        to say so."""
+        """Claims a name for an account and returns its owner, which may be a different account.
+
+        Returns None if too few servers respond.
+        """
 
     def release(self, bucket: str, account: str) -> None:
-        """The bucket is gone."""
+        """Releases the name of a deleted bucket."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hidden:
-    """name: of an object among a bucket's uploads (core/uploads.py), "" for their container itself. The client's rights
-    and quotas are those of the bucket or object in the request's path. takes_parts: a DELETE of an upload has its parts
-    deleted, too, unless an object needs them."""
+    """Redirects a request to the bucket's hidden container of uploads (core/uploads.py).
+
+    Authorization and quotas are still those of the bucket or object in the request's path.
+
+    name: The object in the hidden container, or "" for that container itself.
+    takes_parts: Whether the DELETE of an upload also deletes its parts, unless an object needs them.
+    """
 
     name: str
     takes_parts: bool = False
@@ -185,8 +203,12 @@ class Hidden:
 
 @dataclass(frozen=True, slots=True)
 class KnownSegment:
-    """A stored object as the segment of a manifest, known so well that nobody has to look. name: /container/object, as
-    text. etag, size: of a manifest, those of what it joins. last_modified: as in listings."""
+    """A manifest segment whose properties are already known, so that it needs no HEAD request.
+
+    name: /container/object, as text.
+    etag, size: For a nested manifest, those of the joined content.
+    last_modified: In the format of listings.
+    """
 
     name: str
     etag: str
@@ -196,8 +218,11 @@ class KnownSegment:
 
 
 class SmallObject(Protocol):
-    """An object that somebody knows already. path: /version/account/container/object, a WSGI string; etag: without
-    quotes."""
+    """An object whose ETag and size the caller already knows.
+
+    path: /version/account/container/object, as a WSGI string.
+    etag: Without quotes.
+    """
 
     @property
     def path(self) -> str: ...
@@ -210,54 +235,62 @@ class SmallObject(Protocol):
 
 
 class SmallObjectService(Protocol):
-    """Many small objects with less work than a GET of each."""
+    """Reads many small objects at a lower cost than one GET each."""
 
     most: int
-    """How many are asked for at once."""
+    """The maximum number of objects in one call."""
     most_bytes: int
-    """Of one of them."""
+    """The maximum size of one object."""
 
     def collect(
         self, environ: Environ, objects: Sequence[SmallObject], *, source: str
     ) -> Sequence[bytes | memoryview | TransferBody | None]:
-        """The body of each that whoever makes the request may read and that is what it is known to be: ETag, size, and
-        no link or manifest. None for the others, whatever the reason: a GET finds out. Those that are still
-        arriving are used in this order, raise BodyInterrupted when they break off, and are all closed."""
+        """Returns the body of each object, or None for an object that the caller must fetch by GET instead.
+
+        A body is returned only if the client may read the object, its ETag and size are as expected, and it is neither
+        a symlink nor a manifest. Bodies that are still arriving must be consumed in order and must all be closed. They
+        raise BodyInterrupted if they end early.
+        """
 
 
 class UploadFooters(Protocol):
-    """What belongs to an object and is known only once its body is. A small body is read before anything
-    is sent, and then these are headers like the others."""
+    """Metadata of an object that is known only after its body has been read.
+
+    A small body is read before anything is sent to the object servers, and the footers are then ordinary headers.
+    """
 
     def footers(self) -> Mapping[str, str]:
-        """Headers (names in title case) to store beside the request's own, of which they replace those of the same
-        name; an ETag for the listing's row that begins with `;` is put behind the body's own. Asked once, when the body
-        has been read to its end and before anything is committed. Raises WrongBody: nothing is stored, and the client
-        hears 422."""
+        """Returns headers, with names in title case, that are stored with the request's own and override them.
+
+        A listing ETag that begins with `;` is appended to the body's ETag. The proxy calls this once, after the whole
+        body and before any commit. If it raises WrongBody, nothing is stored and the client gets 422.
+        """
 
 
 class CacheService(Protocol):
-    """A cache of plain JSON values, shared where memcached is configured. It never raises: what it cannot do is a
-    miss. Keys are text of any length."""
+    """A cache of plain JSON values, which is shared if memcached is configured. Keys are text of any length.
+
+    No method raises. A failure is treated as a miss.
+    """
 
     @property
     def is_shared(self) -> bool:
-        """Whether other workers and machines see what this one sets."""
+        """Whether other workers and nodes see the values that this process sets."""
 
     def get(self, key: str) -> Any:
-        """The value, or None."""
+        """Returns the value, or None."""
 
     def set(self, key: str, value: Any, ttl_s: float = 0) -> None:
-        """ttl_s 0: for as long as the cache sees fit."""
+        """Stores a value. With a ttl_s of 0, it is kept until the cache evicts it."""
 
     def delete(self, key: str) -> None: ...
 
     def incr(self, key: str, delta: int = 1, ttl_s: float = 0) -> int | None:
-        """Add to a counter that starts at 0 and never falls below it; the new count, or None when it cannot."""
+        """Adds to a counter that starts at 0 and never falls below 0. Returns the new count, or None on failure."""
 
 
 def client_path_of(environ: Environ) -> ClientPath | None:
-    """The names of the request, parsed once. Raises InvalidName when they are not UTF-8."""
+    """Returns the names in the request's path, parsed once. Raises InvalidName if they are not UTF-8."""
     text = environ["PATH_INFO"]
     known: tuple[str, ClientPath | None] | None = environ.get(PATH)
     if known is not None and known[0] is text:
@@ -268,5 +301,5 @@ def client_path_of(environ: Environ) -> ClientPath | None:
 
 
 def on_finish(environ: Environ, callback: Finish) -> None:
-    """Have the server call back at the end of this exchange. A subrequest shares its parent's list."""
+    """Registers a callback for the end of this exchange. A subrequest shares its parent's list."""
     environ.setdefault(FINISH, []).append(callback)

@@ -1,4 +1,4 @@
-"""Error → response: the one table. Servers and the proxy call error_response for whatever a handler raised."""
+"""The table that maps domain errors to HTTP responses. The servers and the proxy apply it to every handler's errors."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _STATUS: tuple[tuple[type[Exception], int], ...] = (
 
 
 def status_of(error: Exception) -> int | None:
-    """The status for an error of the table, or None for one that nobody expected."""
+    """Returns the status for an error in the table, or None for an unexpected error."""
     for kind, status in _STATUS:
         if isinstance(error, kind):
             return status
@@ -42,7 +42,7 @@ def status_of(error: Exception) -> int | None:
 
 
 def error_response(error: Exception) -> Response | None:
-    """The answer to an expected error; None for one that is a bug (the caller logs it and answers 500)."""
+    """Returns the response to an expected error. For a bug it returns None, and the caller logs it and sends 500."""
     status = status_of(error)
     if status is None:
         return None
@@ -54,7 +54,7 @@ def error_response(error: Exception) -> Response | None:
 
 
 def refused(error: DomainError, headers: Mapping[str, str]) -> Response:
-    """The answer to an error of the table, with headers of its own."""
+    """Returns the response to an error in the table, with additional headers."""
     response = error_response(error)
     assert response is not None, "an error of the table"
     response.headers |= headers

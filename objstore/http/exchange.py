@@ -1,8 +1,8 @@
-"""One request and its response: calls the WSGI application and frames what it gives (RFC 9112 section 6, PEP 3333).
+"""One request and its response: calls the WSGI application and frames its output (RFC 9112 section 6, PEP 3333).
 
-Framing is this module's alone: an application's Transfer-Encoding is dropped, its Content-Length is held to, and
-without one a body goes out chunked (HTTP/1.1) or until close (HTTP/1.0). HEAD, 204 and 304 never carry a body. Whatever
-happens, the application's iterable is closed, and a body that is not whole ends with a closed connection.
+Only this module decides the framing. It drops an application's Transfer-Encoding and enforces its Content-Length. A
+body of unknown length is chunked (HTTP/1.1) or ended by closing (HTTP/1.0). Responses to HEAD, 204 and 304 never have a
+body. The application's iterable is always closed, and an incomplete body closes the connection.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ _ROLES = {
     "keep-alive": _CODING,
 }
 _roles_by_name: dict[str, int] = {}
-_NAMES_REMEMBERED = 4096
+_NAMES_CACHED = 4096
 _CLIENT_FAULTS = {ClientTooSlow: HTTPStatus.REQUEST_TIMEOUT, ClientDisconnected: HTTPStatus.BAD_REQUEST}
-"""What a read of the request body may raise through an application that does not handle it (else 400)."""
+"""The statuses for errors in reading the request body that the application did not handle. Any other one is 400."""
 _WITHOUT_BODY = ("204", "304")
 Headers = list[tuple[str, str]]
 
 
 class Host(Protocol):
-    """What an exchange asks of the server around it.
+    """The part of the server that an exchange uses.
 
-    discard_bytes: how much of an unread request body is read and thrown away to keep the connection. note: takes what
-    there is to count of every exchange.
+    discard_bytes: The most bytes of an unread request body that are discarded to keep the connection.
+    note: Receives the statistics of every exchange.
     """
 
     logger: logging.Logger
@@ -56,8 +56,11 @@ class Host(Protocol):
 
 
 class Exchange:
-    """is_reusable, once run() is over: whether the connection can carry another request. lines: what it carries from
-    here on instead; None for requests."""
+    """One request and its response on a server connection.
+
+    is_reusable: After run(), whether the connection can carry another request.
+    lines: The responder if the connection has switched to the line protocol, otherwise None.
+    """
 
     __slots__ = (
         "is_reusable",
@@ -99,16 +102,16 @@ class Exchange:
         self._started_at = monotonic()
 
     def run(self, app: WSGIApp, environ: Environ) -> None:
-        """Never raises but for what kills a green thread."""
+        """Runs the application and sends its response. It raises only exceptions that kill a green thread."""
         try:
-            self._answer(app, environ)
+            self._respond(app, environ)
             self._is_complete = True
         except (BadRequest, ClientDisconnected, ClientTooSlow) as error:
             self._logger.debug("method=%s path=%r: %s", self._head.method, self._head.path, error)
-            self._answer_failure(_CLIENT_FAULTS.get(type(error), HTTPStatus.BAD_REQUEST))
-        except Exception:  # The request boundary of the server: no application can end a worker.
+            self._send_failure(_CLIENT_FAULTS.get(type(error), HTTPStatus.BAD_REQUEST))
+        except Exception:  # This is the server's request boundary. No application error can end a worker.
             self._logger.exception("method=%s path=%r: the application failed", self._head.method, self._head.path)
-            self._answer_failure(HTTPStatus.INTERNAL_SERVER_ERROR)
+            self._send_failure(HTTPStatus.INTERNAL_SERVER_ERROR)
         finally:
             self.is_reusable = self._is_complete and self._may_keep
             self._finish(environ)
@@ -128,19 +131,19 @@ class Exchange:
         return self._write
 
     def _write(self, data: bytes) -> None:
-        """PEP 3333's write(): for old applications."""
+        """Implements the write() callable of PEP 3333, which legacy applications use."""
         if not self._sink.has_begun:
             self._begin(None)
         self._send_piece(data)
 
-    def _answer(self, app: WSGIApp, environ: Environ) -> None:
+    def _respond(self, app: WSGIApp, environ: Environ) -> None:
         result = app(environ, self._start_response)
         try:
             if self._status and isinstance(result, (tuple, list)) and not self._sink.has_begun:
                 self._send_whole(result)
                 return
             if isinstance(result, LineAnswers):
-                self._change_over(result)
+                self._switch_to_lines(result)
                 return
             transfer = getattr(result, "transfer", None)
             if transfer is not None and self._status and not self._sink.has_begun:
@@ -157,7 +160,7 @@ class Exchange:
 
     # Sending
 
-    def _change_over(self, lines: LineAnswers) -> None:
+    def _switch_to_lines(self, lines: LineAnswers) -> None:
         head = [("Connection", "Upgrade"), *self._headers]
         self._sink.begin(head_bytes(f"HTTP/1.1 {self._status}", head), None)
         self._sink.flush()
@@ -173,7 +176,7 @@ class Exchange:
     def _send_pieces(self, pieces: Iterator[bytes]) -> None:
         first = b""
         if not self._status:
-            # A generator calls start_response when its first piece is asked for.
+            # A generator calls start_response when its first piece is requested.
             first = next(pieces, b"")
         if not self._sink.has_begun:
             self._begin(None)
@@ -208,7 +211,7 @@ class Exchange:
         sink.flush()
 
     def _begin(self, body_size: int | None) -> None:
-        """Decide framing and persistence, and hand the head to the sink. body_size: when it is known."""
+        """Decides framing and keep-alive, and passes the head to the sink. body_size is None if it is unknown."""
         status = self._status
         if not status:
             raise RuntimeError("the application never called start_response")
@@ -242,8 +245,9 @@ class Exchange:
             lines.append(f"Date: {http_date()}")
         interim = b""
         if self._head.expects_continue and self._head.content_length == 0:
-            # botocore, and so the aws command, remembers a final answer that came in place of a 100, and misreads the
-            # next one on that connection. A refusal gets no 100, which would tell a proxy to count on this server.
+            # botocore, and thus the aws command, remembers a final response that came in place of a 100 and misreads
+            # the next response on that connection. A refusal gets no 100, because that would tell a proxy to rely on
+            # this server.
             if status.startswith("2"):
                 interim = CONTINUE
             else:
@@ -252,13 +256,16 @@ class Exchange:
         if not self._may_keep:
             lines.append("Connection: close")
         elif "keep-alive" in self._head.fields.get("HTTP_CONNECTION", "").lower():
-            # HTTP/1.0 needs to hear it; some clients of 1.1 that say it wait for it as well.
+            # HTTP/1.0 clients need this header, and some HTTP/1.1 clients that send it expect it as well.
             lines.append("Connection: keep-alive")
         self._sink.begin(interim + encode_lines(lines), length if self._has_body else None)
 
     def _request_can_end(self) -> bool:
-        """Whether what is unread of the request can be passed over. A client that waits for its 100 may or may not
-        send the body after a final answer, so nobody could say where the next request begins."""
+        """Returns whether the unread rest of the request can be skipped.
+
+        A client that is waiting for 100 Continue may or may not send the body after a final response, so the start of
+        the next request would be ambiguous.
+        """
         body = self._input
         if body.is_done:
             return True
@@ -267,10 +274,10 @@ class Exchange:
         remaining = body.remaining
         return remaining is None or remaining <= self._host.discard_bytes
 
-    # When it fails
+    # Failures
 
-    def _answer_failure(self, status: int) -> None:
-        """A short answer where none has begun; the connection closes in any case."""
+    def _send_failure(self, status: int) -> None:
+        """Sends an empty error response unless a response has begun. The connection closes in either case."""
         self._may_keep = False
         sink = self._sink
         if sink.head_sent_at is not None or sink.is_broken:
@@ -309,19 +316,19 @@ class Exchange:
         for callback in callbacks:
             try:
                 callback(outcome)
-            except Exception:  # The exchange is over; one callback must not keep the others from being called.
+            except Exception:  # The exchange is over, and one failing callback must not prevent the others.
                 self._logger.exception("path=%r: a finish callback failed", self._head.path)
 
 
 class BodyTooShort(Exception):
-    """An application gave fewer bytes than the Content-Length it had announced."""
+    """An application produced fewer bytes than its Content-Length."""
 
 
 def _role(name: str) -> int:
     if FIELD_NAME.fullmatch(name) is None:
         raise ValueError(f"not a header name: {name[:80]!r}")
     role = _ROLES.get(name.lower(), _PLAIN)
-    if len(_roles_by_name) < _NAMES_REMEMBERED:
+    if len(_roles_by_name) < _NAMES_CACHED:
         _roles_by_name[name] = role
     return role
 
@@ -330,7 +337,7 @@ _date = (0, "")
 
 
 def http_date() -> str:
-    """The Date header's value, made once a second."""
+    """Returns the value of the Date header, which is computed once per second."""
     global _date
     now = int(time.time())
     if _date[0] != now:

@@ -1,8 +1,9 @@
-"""Bodies of HTTP/1.1 messages without I/O: Content-Length, chunked both ways, until close (RFC 9112 sections 6 and 7).
+"""The framing of HTTP/1.1 bodies, without I/O: Content-Length, chunked, and until close (RFC 9112 sections 6 and 7).
 
-A decoder is fed the bytes that came and gives the pieces of body in them. While `raw` is above zero (and nothing is
-held back) the next `raw` bytes of the connection are body as they stand: the caller may receive them straight into its
-own buffer, or splice them, and then says skip(). The end of a chunked body is certain or an error, never guessed.
+The caller feeds received bytes to a decoder, which returns the pieces of body in them. While `raw` is positive and
+nothing is buffered, the next `raw` bytes on the connection are plain body. The caller may receive them directly into
+its own buffer, or splice them, and then calls skip(). The end of a chunked body is either certain or an error; it is
+never guessed.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _TRAILER = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z\x80-\xff]+):[\t\x20-\x7e\x8
 
 
 class FramingError(Exception):
-    """The bytes are no body of the framing that the head announced."""
+    """The bytes do not conform to the framing that the head declared."""
 
 
 class ClosedEarly(FramingError):
@@ -37,7 +38,11 @@ class ClosedEarly(FramingError):
 
 @dataclass(frozen=True, slots=True)
 class FramingLimits:
-    """chunk_line_bytes: a size with its extensions. extension_bytes: all extensions of one body together."""
+    """Limits on chunked framing.
+
+    chunk_line_bytes: The length of one chunk size with its extensions.
+    extension_bytes: The total length of all extensions in one body.
+    """
 
     chunk_line_bytes: int = 256
     extension_bytes: int = 16384
@@ -46,7 +51,7 @@ class FramingLimits:
 
 
 def chunk_head(size: int) -> bytes:
-    """What stands before `size` bytes of a chunk; CRLF follows them. size > 0: zero would end the body."""
+    """Returns the line that precedes a chunk's data, which CRLF must follow. A size of 0 would end the body."""
     assert size > 0
     return b"%x\r\n" % size
 
@@ -61,7 +66,7 @@ class LengthDecoder:
         self.is_done = not length
 
     def feed(self, data: bytes) -> tuple[list[bytes], bytes]:
-        """(pieces of body, bytes after its end)."""
+        """Returns the pieces of body and the bytes after its end."""
         if len(data) <= self.raw:
             self.skip(len(data))
             return [data], b""
@@ -70,19 +75,19 @@ class LengthDecoder:
         return [piece], rest
 
     def skip(self, count: int) -> None:
-        """count bytes of `raw` went another way."""
+        """Accounts for count bytes of `raw` that the caller consumed directly."""
         assert count <= self.raw
         self.raw -= count
         self.is_done = not self.raw
 
     def end_of_stream(self) -> None:
-        """The peer closed. Raises FramingError when the body is not whole."""
+        """Handles the peer's close. Raises FramingError if the body is incomplete."""
         if self.raw:
             raise ClosedEarly(f"closed {self.raw} bytes before the end of the body")
 
 
 class UntilCloseDecoder:
-    """A response body that ends where the connection does (HTTP/1.0, or no framing at all)."""
+    """A response body that ends when the connection closes, as in HTTP/1.0 or without any framing header."""
 
     __slots__ = ("is_done",)
     raw = 1 << 62
@@ -101,10 +106,10 @@ class UntilCloseDecoder:
 
 
 class ChunkedDecoder:
-    """A chunked body. Trailers are checked and bounded, and kept apart: they never become headers.
+    """A chunked body. Trailers are validated, bounded and kept separate; they never become headers.
 
-    raw: bytes of the current chunk still to come, when they are next on the connection; else 0.
-    trailers: (name, value) in order, once is_done.
+    raw: The remaining bytes of the current chunk if they are next on the connection, otherwise 0.
+    trailers: The (name, value) pairs in order, once is_done is true.
     """
 
     __slots__ = ("raw", "is_done", "trailers", "_limits", "_held", "_state", "_extension_bytes", "_trailer_bytes")
@@ -120,7 +125,7 @@ class ChunkedDecoder:
         self._trailer_bytes = 0
 
     def feed(self, data: bytes) -> tuple[list[bytes], bytes]:
-        """(pieces of body, bytes after the end of the last chunk and trailers). Raises FramingError."""
+        """Returns the pieces of body and the bytes after the last chunk and the trailers. Raises FramingError."""
         pieces: list[bytes] = []
         if self._held:
             data = self._held + data
@@ -204,6 +209,6 @@ _NEVER_TRAILERS = frozenset(
     b"keep-alive proxy-authorization proxy-connection te trailer transfer-encoding upgrade x-auth-token "
     b"x-service-token x-storage-token x-timestamp x-trans-id".split()
 )
-"""Fields that frame, route or authorize (RFC 9110 6.5.1): one of these as a trailer is an attempt at smuggling."""
+"""Fields that frame, route or authorize (RFC 9110 6.5.1). Sending one as a trailer is an attempt at smuggling."""
 
 BodyDecoder = LengthDecoder | ChunkedDecoder | UntilCloseDecoder

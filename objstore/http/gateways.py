@@ -37,7 +37,7 @@ _PAIR = re.compile(r'[ \t]*+(?:([\w!#$%&\'*+.^`|~-]++)=(?:"([^"\\]*+)"|([^";\s]*
 
 
 class _Hop(NamedTuple):
-    """What a gateway reports about its peer. address: None if it is hidden or malformed. scheme: '' if not stated."""
+    """A gateway's report about its peer. address is None if hidden or malformed, and scheme is '' if not stated."""
 
     address: IPv4Address | IPv6Address | None
     scheme: str = ""
@@ -53,10 +53,10 @@ class TrustedGateways:
         return self._trusts(_address(peer.partition("%")[0]))
 
     def resolve(self, environ: Environ) -> None:
-        """If the request comes from a trusted gateway, replace its address and scheme by those of the client.
+        """Replaces the request's address and scheme by those of the client, if it comes from a trusted gateway.
 
-        REMOTE_ADDR becomes empty if the gateway hides the client: the gateway's own address could have rights that the
-        client must not get. Raises HeadError if the two kinds of header contradict each other.
+        REMOTE_ADDR becomes empty if the gateway hides the client, because the gateway's own address could have rights
+        that the client must not get. Raises HeadError if the two kinds of header contradict each other.
         """
         peer = environ["REMOTE_ADDR"]
         if peer not in self:
@@ -81,7 +81,8 @@ class TrustedGateways:
             environ["REMOTE_ADDR"], environ["REMOTE_PORT"] = str(addresses.pop() or ""), ""
 
     def _client(self, hops: Iterator[_Hop]) -> _Hop:
-        """hops: from the right, at least one. If all of them are trusted, the leftmost one is the client."""
+        """Returns the first untrusted hop, or the leftmost if all are trusted. hops is not empty and starts at the
+        right."""
         for hop in islice(hops, HOPS_MAX):
             if not self._trusts(hop.address):
                 return hop
@@ -92,7 +93,7 @@ class TrustedGateways:
 
 
 def url_scheme(environ: Environ) -> str:
-    """The scheme for URLs in the response to a client's request. It follows the forwarding headers of any peer.
+    """Returns the scheme for URLs in a response. It follows the forwarding headers of any peer.
 
     Never use it for authorization; wsgi.url_scheme is the scheme that can be trusted.
     """
@@ -104,13 +105,16 @@ def url_scheme(environ: Environ) -> str:
 
 
 def _from_right(header: str) -> Iterator[str]:
-    """The items of a list. Quotation marks are ignored, so that one that the client left open cannot hide the items
-    that gateways have appended. An item that this cuts in two is malformed."""
+    """Yields the items of a list from the right.
+
+    Quotation marks are ignored, so that one that the client left open cannot hide the items that gateways have
+    appended. An item that this cuts in two is malformed.
+    """
     return (item.strip() for item in reversed(header.rsplit(",", HOPS_MAX + 1)))
 
 
 def _trusted_scheme(stated: str) -> str:
-    """Anything but https counts as insecure. '' if no scheme is stated."""
+    """Returns https, http for any other scheme, or '' if no scheme is stated."""
     return "https" if stated.lower() == "https" else "http" if stated else ""
 
 

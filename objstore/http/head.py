@@ -1,10 +1,16 @@
-"""Heads of HTTP/1.1 messages: bytes → value, strictly, without I/O (RFC 9112 sections 2 to 6).
+"""Strict parsing of HTTP/1.1 message heads, without I/O (RFC 9112 sections 2 to 6).
 
-The server and the client collect bytes with a HeadScanner and parse each whole head once. Everything that two readers
-could read in two ways is refused: obs-fold, bare CR or LF, control characters, white space before the colon, names with
-an underscore that shadow one with a dash (others with one are dropped, but for S3's metadata), repeated or listed
-Content-Length, Transfer-Encoding beside Content-Length or on HTTP/1.0, two Hosts or none. Bytes from 0x80 are admitted
-in names, values and targets: Swift's clients send them raw. Text is latin-1 throughout: code points are the bytes.
+The server and the client collect bytes with a HeadScanner and parse each complete head once. Everything that two
+parsers could interpret differently is refused:
+
+- obs-fold, a bare CR or LF, control characters, and white space before the colon;
+- a name with an underscore that shadows one with a dash (other such names are dropped, except for S3's metadata);
+- a repeated Content-Length, or a list in it;
+- Transfer-Encoding together with Content-Length, or in HTTP/1.0;
+- a missing or repeated Host.
+
+Bytes from 0x80 up are accepted in names, values and targets, because Swift's clients send them unencoded. All text is
+latin-1, so its code points are the bytes.
 """
 
 from __future__ import annotations
@@ -33,10 +39,10 @@ _TOKEN = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]"
 _REQUEST_LINE = re.compile(rf"({_TOKEN}{{1,32}}) ([\x21-\x7e\x80-\xff]+) HTTP/([0-9])\.([0-9])")
 _STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9][0-9]{2})(?: (.*))?")
 FIELD_NAME = re.compile(r"(?:[!#$%&'*+\-.^_`|~0-9A-Za-z\x80-\xff]|=5[Ff])+")
-"""What RFC 9110 calls a token, bytes of UTF-8, and what stands for an underscore (core/headers.UNDERSCORE)."""
+"""A token of RFC 9110, extended by UTF-8 bytes and by the encoding of an underscore (UNDERSCORE in core/headers.py)."""
 _LENGTH = re.compile(r"[0-9]{1,18}")
 _SHADOW = "_ "
-"""Before the key of a name with an underscore, until it is dropped; no name has a blank."""
+"""The prefix that marks the key of a name with an underscore until it is dropped. No real name contains a space."""
 _FRAMING_KEYS = frozenset({"CONTENT_LENGTH", "HTTP_TRANSFER_ENCODING", "HTTP_HOST", "HTTP_EXPECT", "HTTP_CONNECTION"})
 _HOST = re.compile(r"[0-9A-Za-z\-._~!$&'()*+;=%:\[\]]*")
 _IS_METADATA = re.compile(r"X-(?:(?:Remove-)?(?:Account|Container|Object)|Amz)-Meta-", re.IGNORECASE).match
@@ -44,16 +50,16 @@ _IS_S3_METADATA = re.compile(r"X-Amz-Meta-", re.IGNORECASE).match
 _ABSOLUTE = re.compile(r"[Hh][Tt][Tt][Pp][Ss]?://([^/?#]+)(.*)")
 
 _TEXT = bytes([0x09, *range(0x20, 0x7F), *range(0x80, 0x100)])
-"""Every byte that may stand in a line."""
+"""Every byte that is allowed within a line."""
 
-_NAMES_REMEMBERED = 4096
-_REMEMBERED_NAME_BYTES = 256
+_NAMES_CACHED = 4096
+_CACHED_NAME_BYTES = 256
 _environ_keys: dict[str, str] = {}
 _lower_names: dict[str, str] = {}
 
 
 class HeadError(Exception):
-    """A head that is refused. `status` is the answer a server gives; a client counts it as a broken peer."""
+    """A head is invalid. A server responds with `status`, and a client treats the peer as broken."""
 
     def __init__(self, status: int, reason: str) -> None:
         super().__init__(reason)
@@ -63,9 +69,9 @@ class HeadError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class HeadLimits:
-    """Bounds of one head. A longer first line is 414, a longer line 400, more or larger headers 431.
+    """Limits on one head. A first line that is too long gets 414, another line 400, and too many headers or bytes 431.
 
-    header_count: without those of metadata. Who sends too many of them is told so by whoever knows their limit.
+    header_count excludes metadata headers. The code that knows their limit reports an excess of those.
     """
 
     first_line_bytes: int = 8192
@@ -75,17 +81,19 @@ class HeadLimits:
 
 
 BACKEND_LIMITS = HeadLimits(first_line_bytes=16384, line_bytes=16384, header_count=320, total_bytes=131072)
-"""What the proxy may send to a backend: a client's largest head, its URL again in Referer, the proxy's own headers."""
+"""Limits for requests from the proxy: a client's largest head, its URL again in Referer, and the proxy's headers."""
 
 RESPONSE_LIMITS = HeadLimits(first_line_bytes=4096, line_bytes=65536, header_count=512, total_bytes=262144)
-"""What a peer may send: an object's stored metadata with what the servers add to it."""
+"""Limits for a peer's response: an object's stored metadata and the headers that the servers add."""
 
 
 @dataclass(slots=True)
 class RequestHead:
-    """fields: values by WSGI environ key, repeated ones joined by a comma.
+    """A parsed request head.
 
-    path: percent-decoded. content_length: None when the body is chunked; 0 when there is none.
+    path: The percent-decoded path.
+    fields: The header values by WSGI environ key. Repeated headers are joined by commas.
+    content_length: None if the body is chunked, and 0 if there is no body.
     """
 
     method: str
@@ -101,10 +109,11 @@ class RequestHead:
 
 @dataclass(slots=True)
 class ResponseHead:
-    """headers: by lower-case name, repeated ones joined by a comma.
+    """A parsed response head.
 
-    length: bytes of body that follow this head; None when chunked or until the peer closes. A HEAD, 204 or 304 has 0
-    here whatever its Content-Length header says.
+    headers: The values by lower-case name. Repeated headers are joined by commas.
+    length: The bytes of body that follow, or None if the body is chunked or ends when the peer closes. It is 0 for
+    HEAD, 204 and 304, whatever their Content-Length.
     """
 
     status: int
@@ -116,13 +125,14 @@ class ResponseHead:
 
 
 class HeadScanner:
-    """Collects bytes until a head is whole. One per connection; feed() again for the next head."""
+    """Collects bytes until a head is complete. A connection uses one scanner for all of its heads."""
 
     __slots__ = ("_limits", "_held", "_first_line_is_whole", "_passed_empty_line")
 
     def __init__(self, limits: HeadLimits) -> None:
         self._limits = limits
-        # A buffer is made for a head that comes in pieces: most come whole, and thousands may wait.
+        # The buffer is created only for a head that arrives in pieces. Most do not, and thousands of connections may
+        # wait.
         self._held: bytearray | None = None
         self._first_line_is_whole = False
         self._passed_empty_line = False
@@ -132,7 +142,10 @@ class HeadScanner:
         return self._held is None
 
     def feed(self, data: bytes) -> tuple[bytes, bytes] | None:
-        """(head with its empty line, bytes after it), or None: more is needed. Raises HeadError as early as it can."""
+        """Returns the head with its empty line and the bytes after it, or None if more bytes are needed.
+
+        Raises HeadError as early as possible.
+        """
         if self._held is not None:
             return self._feed_slowly(data)
         end = data.find(b"\r\n\r\n")
@@ -150,7 +163,7 @@ class HeadScanner:
         scan_from = max(0, len(held) - 3)
         held += data
         if held.startswith(b"\r\n"):
-            # RFC 9112 2.2: one empty line before a request line is passed over.
+            # One empty line before a request line is ignored (RFC 9112 2.2).
             if self._passed_empty_line:
                 raise HeadError(HTTPStatus.BAD_REQUEST, "empty lines before the request line")
             self._passed_empty_line = True
@@ -186,7 +199,7 @@ class HeadScanner:
 
 
 def _refuse_bare_newlines(held: bytearray, start: int) -> None:
-    """A head that will never end because its lines end in a bare LF is refused at once, not at its deadline."""
+    """Refuses a head with a bare LF at once. Such a head may never end, and would otherwise wait for its deadline."""
     found = held.find(b"\n", start)
     while found >= 0:
         if found == 0 or held[found - 1] != 0x0D:
@@ -195,7 +208,7 @@ def _refuse_bare_newlines(held: bytearray, start: int) -> None:
 
 
 def parse_request(data: bytes, limits: HeadLimits) -> RequestHead:
-    """Parse a head that a HeadScanner found whole. Raises HeadError."""
+    """Parses a complete request head from a HeadScanner. Raises HeadError."""
     lines = _lines(data)
     found = _REQUEST_LINE.fullmatch(lines[0])
     if found is None:
@@ -221,7 +234,7 @@ def parse_request(data: bytes, limits: HeadLimits) -> RequestHead:
 
 
 def parse_response(data: bytes, request_method: str, limits: HeadLimits = RESPONSE_LIMITS) -> ResponseHead:
-    """Parse a response head, final or interim. Raises HeadError."""
+    """Parses a final or interim response head. Raises HeadError."""
     lines = _lines(data)
     found = _STATUS_LINE.fullmatch(lines[0])
     if found is None:
@@ -235,12 +248,12 @@ def parse_response(data: bytes, request_method: str, limits: HeadLimits = RESPON
 
 
 def head_bytes(first_line: str, headers: Iterable[tuple[str, str]]) -> bytes:
-    """The bytes of a head. Raises ValueError for anything that would split it: no value can add a line of its own."""
+    """Encodes a head. Raises ValueError for a control character, so that no value can inject a line."""
     return encode_lines([first_line, *[f"{name}: {value}" for name, value in headers]])
 
 
 def encode_lines(lines: list[str]) -> bytes:
-    """The bytes of a head of these lines, as head_bytes()."""
+    """Encodes a head from its lines, like head_bytes()."""
     data = ("\r\n".join(lines) + "\r\n\r\n").encode("latin-1")
     if data.translate(None, _TEXT) != b"\r\n" * (len(lines) + 1):
         bad = [line[:80] for line in lines if line.encode("latin-1").translate(None, _TEXT)]
@@ -250,7 +263,7 @@ def encode_lines(lines: list[str]) -> bytes:
 
 def _lines(data: bytes) -> list[str]:
     lines = data[:-4].decode("latin-1").split("\r\n")
-    # What is left without the bytes of text must be exactly the line ends: no bare CR or LF, no control character.
+    # Removing the text bytes must leave exactly the line ends: no bare CR or LF, and no control character.
     if data.translate(None, _TEXT) != b"\r\n" * (len(lines) + 1):
         raise HeadError(HTTPStatus.BAD_REQUEST, "a control character, or a bare CR or LF, in the head")
     return lines
@@ -259,12 +272,12 @@ def _lines(data: bytes) -> list[str]:
 def _fields(
     lines: list[str], limits: HeadLimits, known: dict[str, str], learn: Callable[[str], str], too_many: int
 ) -> dict[str, str]:
-    """Values by known name, of all lines but the first."""
+    """Returns the header values of all lines but the first, keyed by their normalized names."""
     del lines[0]
     if len(lines) > limits.header_count and sum(not _IS_METADATA(line) for line in lines) > limits.header_count:
         raise HeadError(too_many, f"more than {limits.header_count} headers")
     try:
-        # The usual head in one go: names seen before, none of them twice.
+        # This is the fast path for the usual head, in which every name is cached and none is repeated.
         fields = {known[name]: value.strip(" \t") for name, value in [line.split(":", 1) for line in lines]}
     except (KeyError, ValueError):
         return _fields_one_by_one(lines, limits, known, learn)
@@ -296,10 +309,10 @@ def _fields_one_by_one(
 
 
 def _drop_shadows(fields: dict[str, str]) -> None:
-    """Take out request headers whose names have an underscore: in WSGI they would stand for the name with a dash.
+    """Removes request headers whose names have an underscore, which WSGI would confuse with a dash.
 
-    One beside the header that it shadows, or one that would frame the message, is an attack and is refused; any
-    other is somebody's odd metadata and never reaches an application.
+    Such a header is refused as an attack if the header that it shadows is present or frames the message. Any other one
+    is treated as unusual metadata and never reaches an application.
     """
     for key in [key for key in fields if key.startswith(_SHADOW)]:
         del fields[key]
@@ -315,18 +328,18 @@ def _joined(key: str, first: str, second: str) -> str:
 
 
 def _environ_key(name: str) -> str:
-    """Check a request header's name and remember its environ key. Names fold their ASCII letters only."""
+    """Validates a request header's name, and returns and caches its environ key. Only ASCII letters change case."""
     if FIELD_NAME.fullmatch(name) is None:
         raise HeadError(HTTPStatus.BAD_REQUEST, f"not a header name: {name[:80]!r}")
-    # Names of S3's metadata often have underscores, and stand for nothing else.
+    # The names of S3's metadata often have underscores, and cannot shadow any other header.
     spelled = name.replace("_", UNDERSCORE) if "_" in name and _IS_S3_METADATA(name) else name
     key = spelled.replace("-", "_").encode("latin-1").upper().decode("latin-1")
     if key not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
         key = f"HTTP_{key}"
     if "_" in spelled:
-        # Not remembered, so that such a head is never taken for a usual one.
+        # The name is not cached, so that such a head never takes the fast path.
         return f"{_SHADOW}{key}"
-    if len(_environ_keys) < _NAMES_REMEMBERED and len(name) <= _REMEMBERED_NAME_BYTES:
+    if len(_environ_keys) < _NAMES_CACHED and len(name) <= _CACHED_NAME_BYTES:
         _environ_keys[name] = key
     return key
 
@@ -335,13 +348,13 @@ def _lower_name(name: str) -> str:
     if FIELD_NAME.fullmatch(name) is None:
         raise HeadError(HTTPStatus.BAD_GATEWAY, f"not a header name: {name[:80]!r}")
     lower = name.encode("latin-1").lower().decode("latin-1")
-    if len(_lower_names) < _NAMES_REMEMBERED:
+    if len(_lower_names) < _NAMES_CACHED:
         _lower_names[name] = lower
     return lower
 
 
 def _target(method: str, target: str, fields: dict[str, str], is_http11: bool) -> tuple[str, str]:
-    """(percent-decoded path, query). Takes Host from an absolute-form target (RFC 9112 3.2.2)."""
+    """Returns the percent-decoded path and the query. An absolute-form target overrides Host (RFC 9112 3.2.2)."""
     host = fields.get("HTTP_HOST")
     if host is None:
         if is_http11:

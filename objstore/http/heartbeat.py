@@ -1,7 +1,7 @@
-"""An answer that takes long: its status is out at once, a blank goes out now and then, the report stands at the end.
+"""A response body for slow work: the status is sent at once, then a space at intervals, and finally a report.
 
-Proxies and clients with short patience then keep the connection. Used where the real status of the work is part of a
-report in the body: copies and manifests with ?heartbeat=on, bulk operations.
+The spaces keep gateways and clients from timing out. The real status of the work is part of the report. Copies and
+manifests with ?heartbeat=on use this, as do bulk operations.
 """
 
 from __future__ import annotations
@@ -14,8 +14,12 @@ INTERVAL_S = 10.0
 
 
 class HeartbeatBody:
-    """work: makes the report, in a green thread of its own; it raises nothing. abandon: called instead when nobody ever
-    reads this. first: what goes out before anything is known."""
+    """A body that sends heartbeats until its work is done.
+
+    work: Produces the report, in its own green thread. It must not raise.
+    abandon: Called instead of work if the body is closed without being read.
+    first: The bytes that are sent before the work has a result.
+    """
 
     def __init__(
         self,
@@ -45,7 +49,7 @@ class HeartbeatBody:
         yield self._task.join()
 
     def close(self) -> None:
-        """The client left: work that is not done is given up, like an upload that is cut."""
+        """Cancels unfinished work because the client has disconnected, as for an interrupted upload."""
         if self._task is None:
             if self._abandon is not None:
                 self._abandon()

@@ -13,15 +13,16 @@ from objstore.http.response import Response
 
 Authorize = Callable[[Request], Response | None]
 BeforeCommit = Callable[[], Response | None]
-"""Called when the whole body has come and is the right one, and before any server may keep it: None lets it be stored,
-a response refuses it. Object servers wait meanwhile for the end of a body above 64 KiB, a minute by default."""
+"""A callback that runs after the whole body has arrived and been verified, and before any server may commit it. It
+returns None to allow the commit, or a response that refuses it. Meanwhile, object servers wait for the end of a body
+above 64 KiB, for a minute by default."""
 
 
 class ScriptRules(Protocol):
-    """CORS for what a filter answers that is no account's. Answers about accounts get theirs from the proxy."""
+    """CORS for a filter's responses that belong to no account. The proxy adds CORS headers to those that do."""
 
     def preflight(self, request: Request, methods: str) -> Response:
-        """The answer to OPTIONS. methods: of the Allow header."""
+        """Returns the response to OPTIONS. methods is the value of the Allow header."""
 
     def decorate(self, origin: str, headers: dict[str, str], exposed: Iterable[str] = ()) -> None:
-        """Add what a script needs to read an answer. exposed: lower-case names of headers that it may see besides."""
+        """Adds the headers that let a script read a response. exposed has further lower-case names that it may see."""

@@ -1,8 +1,8 @@
-"""Who asks, as an identity service confirmed it: a value in the environ, and headers for filters of others.
+"""The caller's identity as Keystone confirmed it: a value in the environ, and headers for third-party filters.
 
-authtoken puts it there and keystoneauth judges by it; the headers are the contract of Keystone's own middleware
-(docs.openstack.org/keystonemiddleware/latest/middlewarearchitecture.html) and are never believed here: whatever a
-client sends under these names is removed, and none of them goes on to a backend.
+The authtoken filter sets the identity, and keystoneauth authorizes by it. The headers follow the contract of Keystone's
+own middleware (docs.openstack.org/keystonemiddleware/latest/middlewarearchitecture.html) and are never trusted here.
+Any that a client sends are removed, and none is passed to a storage server.
 """
 
 from __future__ import annotations
@@ -15,16 +15,18 @@ from objstore.core.names import wsgi_of
 from objstore.http.environ import Environ
 
 IDENTITY = "objstore.identity"
-"""Identity of X-Auth-Token; absent when there is none."""
+"""The environ key of the Identity for X-Auth-Token. It is absent if there is none."""
 SERVICE_IDENTITY = "objstore.service_identity"
-"""Identity of X-Service-Token."""
+"""The environ key of the Identity for X-Service-Token."""
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """A user and what the token is for. Project and domain fields are '' when it is for none.
+    """A user and the scope of the user's token. The project and domain fields are '' if the token has no such scope.
 
-    roles: names, sorted. expires: seconds since 1970. is_system: the token is for the whole deployment.
+    roles: The sorted names of the roles.
+    expires: The token's expiry, in seconds since 1970.
+    is_system: Whether the token is scoped to the whole deployment.
     """
 
     user_id: str
@@ -42,19 +44,19 @@ class Identity:
     is_system: bool = False
 
     def has_role(self, wanted: frozenset[str]) -> bool:
-        """wanted: names in lower case. Keystone does not tell names of roles apart by their case."""
+        """Returns whether the user has any of these lower-case roles. Keystone's role names are case-insensitive."""
         return any(role.lower() in wanted for role in self.roles)
 
 
-_FACTS = ("user_id", "user_name", "user_domain_id", "user_domain_name")
+_USER_FIELDS = ("user_id", "user_name", "user_domain_id", "user_domain_name")
 _SCOPE = ("project_id", "project_name", "project_domain_id", "project_domain_name", "domain_id", "domain_name")
 
 
-def _header(fact: str, prefix: str = "") -> str:
-    return f"x-{prefix}{fact.replace('_', '-')}"
+def _header(field: str, prefix: str = "") -> str:
+    return f"x-{prefix}{field.replace('_', '-')}"
 
 
-_OF_OTHERS = (
+_UNUSED_HEADERS = (
     "x-service-catalog",
     "x-is-admin-project",
     "x-tenant-id",
@@ -64,26 +66,30 @@ _OF_OTHERS = (
     "x-role",
     "openstack-system-scope",
 )
-"""Further names of that contract, some long deprecated: nobody here sets them, and no client may."""
+"""Further headers of that contract, some long deprecated. No filter here sets them, and clients may not."""
 
 IDENTITY_HEADERS = frozenset(
-    [_header(fact, prefix) for prefix in ("", "service-") for fact in (*_FACTS, *_SCOPE, "roles", "identity_status")]
-    + list(_OF_OTHERS)
+    [
+        _header(fact, prefix)
+        for prefix in ("", "service-")
+        for fact in (*_USER_FIELDS, *_SCOPE, "roles", "identity_status")
+    ]
+    + list(_UNUSED_HEADERS)
 )
-"""Lower-case names."""
+"""The lower-case names of all identity headers."""
 _KEYS = frozenset(map(environ_key, IDENTITY_HEADERS))
 _STATUS, _SERVICE_STATUS = environ_key("x-identity-status"), environ_key("x-service-identity-status")
 
 
 def forget(environ: Environ) -> None:
-    """Remove whatever a client says about who it is."""
+    """Removes the identity headers that a client has sent."""
     if not _KEYS.isdisjoint(environ):
         for key in _KEYS & environ.keys():
             del environ[key]
 
 
 def tell(environ: Environ, identity: Identity | None, *, is_service: bool = False) -> None:
-    """Put an identity into the environ; None: a token came and is worth nothing (any more)."""
+    """Puts an identity into the environ. None records that the request's token is invalid or has expired."""
     if identity is None:
         environ[_SERVICE_STATUS if is_service else _STATUS] = "Invalid"
         return
@@ -93,9 +99,9 @@ def tell(environ: Environ, identity: Identity | None, *, is_service: bool = Fals
 
 @lru_cache(maxsize=1024)
 def _environ_of(identity: Identity, is_service: bool) -> dict[str, str]:
-    """What the headers say, by environ key. The same few thousand users ask again and again."""
+    """Returns the identity headers by environ key. The result is cached, because the same users return constantly."""
     prefix = "service-" if is_service else ""
-    facts = {name: getattr(identity, name) for name in (*_FACTS, *_SCOPE)}
-    facts["roles"] = ",".join(role for role in identity.roles if "," not in role)
-    entries = {environ_key(_header(name, prefix)): wsgi_of(value) for name, value in facts.items() if value}
+    fields = {name: getattr(identity, name) for name in (*_USER_FIELDS, *_SCOPE)}
+    fields["roles"] = ",".join(role for role in identity.roles if "," not in role)
+    entries = {environ_key(_header(name, prefix)): wsgi_of(value) for name, value in fields.items() if value}
     return {_SERVICE_STATUS if is_service else _STATUS: "Confirmed", **entries}

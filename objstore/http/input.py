@@ -1,4 +1,4 @@
-"""environ["wsgi.input"]: the request body as the server gives it to handlers (http.body.RequestBody)."""
+"""The server's environ["wsgi.input"], which implements RequestBody (http/body.py)."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ _PIECE_BYTES = 65536
 _LINE_BYTES = 65536
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 _NO_BODY = BodyReader(cast(BodyStream, None), LengthDecoder(0), b"")
-"""Shared by all requests that have none: it never touches a stream."""
+"""The reader that all requests without a body share. It never touches a stream."""
 T = TypeVar("T")
 
 
 class RequestInput:
-    """Reads raise ClientDisconnected, ClientTooSlow or BadRequest. The first read answers Expect: 100-continue.
+    """A request body. Reads raise ClientDisconnected, ClientTooSlow or BadRequest. The first read sends 100 Continue.
 
-    failure: what a read has failed with; every later one fails alike, and the connection cannot be used again.
-    owes_continue: the client still waits for its 100.
+    failure: The error of a failed read. Every later read raises it too, and the connection cannot be reused.
+    owes_continue: Whether the client is still waiting for 100 Continue.
     """
 
     __slots__ = (
@@ -50,7 +50,7 @@ class RequestInput:
         *,
         expects_continue: bool,
     ) -> None:
-        """content_length: None for a chunked body. first: bytes received with the head."""
+        """content_length is None for a chunked body, and first holds the bytes that were received with the head."""
         self.failure: DomainError | None = None
         self.owes_continue = expects_continue and content_length != 0
         self._stream = stream
@@ -64,11 +64,11 @@ class RequestInput:
             decoder = ChunkedDecoder(limits) if content_length is None else LengthDecoder(content_length)
             self._reader = BodyReader(stream, decoder, first)
 
-    # What the server asks
+    # State for the server
 
     @property
     def received(self) -> int:
-        """Bytes of body given out."""
+        """The number of body bytes that reads have returned."""
         return self._received_before + self._reader.received
 
     @property
@@ -81,31 +81,31 @@ class RequestInput:
 
     @property
     def on_its_way(self) -> int:
-        """Bytes that have not been received, if they can be passed over without reading them as a body; else 0."""
+        """The number of bytes not yet received, if they can be skipped without decoding them, and otherwise 0."""
         return 0 if self.owes_continue or self.failure is not None else self._reader.on_its_way
 
     @property
     def rest(self) -> bytes:
-        """Once the body is done: the bytes after it, which begin the next request."""
+        """The bytes after a completely read body, which begin the next request."""
         return self._reader.rest
 
     # RequestBody
 
     def read(self, size: int = -1) -> bytes:
-        """Exactly size bytes but at the end; everything with -1 (bound it by Content-Length, or give a size)."""
+        """Returns exactly size bytes, or fewer at the end. -1 reads everything, so check Content-Length first."""
         if size < 0:
             return b"".join(iter(lambda: self.read(_PIECE_BYTES), b""))
         return self._reading(lambda: self._reader.read(size, self._timeout_s))
 
     def read_some(self, size: int) -> bytes:
-        """What is there, at least a byte; b"" at the end."""
+        """Returns the available bytes, at least one, or b"" at the end."""
         return self._reading(lambda: self._reader.read_some(size, self._timeout_s))
 
     def readinto(self, buffer: memoryview) -> int:
         return self._reading(lambda: self._reader.readinto(buffer, self._timeout_s))
 
     def readline(self, limit: int = -1) -> bytes:
-        """Up to and with LF; at most limit bytes, never more than 64 KiB."""
+        """Returns one line with its LF, but at most limit bytes and never more than 64 KiB."""
         most = _LINE_BYTES if limit < 0 else min(limit, _LINE_BYTES)
         return self._reading(lambda: self._reader.readline(most, self._timeout_s))
 
@@ -119,7 +119,7 @@ class RequestInput:
         self._continue_headers = headers
 
     def begin_next_sequence(self, headers: list[tuple[str, str]]) -> None:
-        """The chunked body so far has been read to its end: send another 100 Continue, then read a second one."""
+        """Sends another 100 Continue and starts a second chunked body. The first must have been read to its end."""
         reader = self._reader
         assert reader.is_done, "the first sequence is not read to its end"
         self._continue_headers = headers

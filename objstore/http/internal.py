@@ -1,8 +1,8 @@
-"""A client of a pipeline in this process: what daemons use that act as a client would, but without anybody's account.
+"""A client of an in-process pipeline, for daemons that act like a client but have no user account.
 
-The pipeline has no gatekeeper and no auth filter (cli/assembly.py sees to that), so X-Timestamp and X-Backend-* headers
-reach the proxy; requests go over the replication network. Where a filter of the pipeline itself needs to ask something,
-it uses http/subrequest.py.
+The pipeline has no gatekeeper and no auth filter (node/assembly.py ensures that), so X-Timestamp and X-Backend-*
+headers reach the proxy. Requests use the replication network. A filter inside a pipeline uses http/wsgi/subrequest.py
+instead.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ PAGES_AT_MOST = 1000
 
 
 class ListingFailed(Exception):
-    """A listing could not be had, or the answer was not one. path: of the account or container."""
+    """A listing request failed or returned something other than a listing. path names the account or container."""
 
     def __init__(self, path: str, status: int) -> None:
         super().__init__(f"GET {path!r} did not return a listing (status {status})")
@@ -39,17 +39,17 @@ class ListingFailed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """rows: as in the JSON listing. is_sharded: its container is, or is becoming so."""
+    """One page of JSON listing rows. is_sharded is true if the container is sharded or is being sharded."""
 
     rows: list[dict[str, Any]]
     is_sharded: bool = False
 
 
 class InternalClient:
-    """agent: who asks, as text for logs and peers. One per process; fine for many green threads."""
+    """A client for one process, which many green threads can share. agent identifies it in logs and to peers."""
 
     def __init__(self, app: WSGIApp, agent: str, now: Callable[[], float] = time.time) -> None:
-        """now: wall seconds, for transaction ids."""
+        """now returns the wall-clock time in seconds, for transaction ids."""
         self._app = app
         self._agent = agent
         self._now = now
@@ -64,9 +64,12 @@ class InternalClient:
         body: Iterable[bytes] | None = None,
         length_bytes: int = 0,
     ) -> SubResponse:
-        """The answer; close or read it. path: text, as /v1/account/container/object, not quoted. headers: WSGI strings.
+        """Sends a request and returns its response, which the caller must read or close.
 
-        body: pieces of length_bytes in all; what it raises comes out of here."""
+        path: /v1/account/container/object, as unquoted text.
+        headers: The values are WSGI strings.
+        body: Pieces that total length_bytes. An exception from the iterable propagates to the caller.
+        """
         environ = self._environ(method, path, query)
         if body is not None:
             environ["wsgi.input"] = IteratorInput(body, length_bytes)
@@ -76,8 +79,10 @@ class InternalClient:
         return call(self._app, environ)
 
     def pages(self, path: str, end_marker: str = "", *, marker: str = "", prefix: str = "") -> Iterator[Page]:
-        """The listing of an account or container, from behind marker up to end_marker; nothing when there is none. At
-        most PAGES_AT_MOST. Raises ListingFailed."""
+        """Yields at most PAGES_AT_MOST pages of an account's or container's listing, between marker and end_marker.
+
+        A missing account or container yields nothing. Raises ListingFailed.
+        """
         for _ in range(PAGES_AT_MOST):
             pairs = {"format": "json", "marker": marker, "end_marker": end_marker, "prefix": prefix}
             response = self.request("GET", path, query=urlencode(pairs, errors="surrogateescape"))
@@ -90,7 +95,7 @@ class InternalClient:
             yield Page(rows, may_be_sharded(response.headers))
             last = str(rows[-1].get("name", ""))
             if last <= marker:
-                # Whoever pages in circles is not a listing.
+                # A listing that does not advance would repeat forever.
                 raise ListingFailed(path, response.status)
             marker = last
 
@@ -120,7 +125,7 @@ class InternalClient:
 
 
 def rows_of(response: SubResponse, path: str) -> list[dict[str, Any]]:
-    """Of the answer to a GET of a listing. path: for the error. Raises ListingFailed."""
+    """Returns the rows in the response to a listing request. Raises ListingFailed, which names the path."""
     try:
         body = response.read(LISTING_BYTES_MAX)
         found = json.loads(body or b"[]") if response.is_success else None

@@ -1,13 +1,13 @@
-"""Questions and answers of a line each, on a lasting connection that many exchanges share. Pure.
+"""A protocol of one-line requests and responses on a persistent connection that many exchanges share. It is pure.
 
-A connection begins with a request of HTTP and changes over (RFC 9110, 7.8); a server that does not know the protocol
-answers in some other way, and all goes on by HTTP:
+A connection begins with an HTTP request and is upgraded (RFC 9110, 7.8). A server that does not know the protocol
+responds with another status, and the client continues with HTTP:
 
     TIMES / HTTP/1.1                    HTTP/1.1 101 Switching Protocols
     Connection: Upgrade                 Connection: Upgrade
     Upgrade: objstore-times/2           Upgrade: objstore-times/2
 
-From there on the client sends questions, any number before it has heard, and gets an answer to each in their order.
+After the upgrade the client may pipeline any number of requests, and the server responds to them in order.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 LINE_BYTES_AT_MOST = 16384
-"""As long as the first line of a request between servers may be."""
+"""The same limit as for the request line between servers."""
 
 
 class LineError(Exception):
-    """What came is no line of ASCII text, or too long for one."""
+    """The received bytes are not ASCII, or a line is too long."""
 
 
 class LineScanner:
-    """Finds whole lines in what comes."""
+    """Splits received bytes into complete lines."""
 
     __slots__ = ("_held",)
 
@@ -31,7 +31,7 @@ class LineScanner:
         self._held = b""
 
     def feed(self, data: bytes) -> list[str]:
-        """Without their ends. Raises LineError."""
+        """Returns the lines that this data completes, without their line ends. Raises LineError."""
         whole, end, rest = data.rpartition(b"\n")
         if not end:
             self._hold(self._held + data)
@@ -52,8 +52,11 @@ class LineScanner:
 
 
 class LineAnswers:
-    """The body of a 101 by which a handler takes up the protocol. answer: the line to a question, called in a green
-    thread of the server; who asks next waits for it."""
+    """The body of the 101 response with which a handler accepts the line protocol.
+
+    answer: Returns the response line for a request line. It runs in a green thread of the server, and later requests on
+    the connection wait for it.
+    """
 
     __slots__ = ("answer", "_scanner")
 
@@ -65,5 +68,5 @@ class LineAnswers:
         return iter(())
 
     def respond(self, data: bytes) -> bytes:
-        """The answers to all questions that are whole with this. Raises LineError."""
+        """Returns the responses to all requests that this data completes. Raises LineError."""
         return "".join([f"{self.answer(line)}\n" for line in self._scanner.feed(data)]).encode("ascii")

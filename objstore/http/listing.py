@@ -1,7 +1,7 @@
-"""What a listing request asks for: query parameters and Accept, as the values that core.listing knows.
+"""Parses the query parameters and the Accept header of a listing request into the values of core/listing.py.
 
-The account and container servers share it. Parameters must be UTF-8 (400); a limit above the most is 412, a media type
-that is not ours 406.
+The account and container servers share this module. A parameter that is not UTF-8 gets 400, a limit above the maximum
+412, and an unsupported media type 406.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from objstore.wire.request import ALLOW_RESERVED
 
 
 class NotAcceptable(DomainError):
-    """None of the forms a listing has is acceptable to the client (406)."""
+    """The client accepts none of the listing formats (406)."""
 
 
 def media_type_of(request: Request) -> str:
-    """Raises NotAcceptable, BadRequest."""
+    """Returns the media type for the listing. Raises NotAcceptable or BadRequest."""
     media_type = listing_type(_parameter(request, "format"), request.header("accept"))
     if media_type is None:
         raise NotAcceptable("Listings are text/plain, application/json, application/xml or text/xml")
@@ -26,7 +26,8 @@ def media_type_of(request: Request) -> str:
 
 
 def selection_of(request: Request, most: int) -> Selection:
-    """most: items of a page at most. Raises OverLimit, BadRequest."""
+    """Returns the selection that the request specifies. most is the largest page size. Raises OverLimit or
+    BadRequest."""
     query = request.query
     return Selection(
         limit=page_limit(_parameter(request, "limit"), most),

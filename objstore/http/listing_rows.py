@@ -1,8 +1,8 @@
-"""Rows of a container's listing on their way through the pipeline.
+"""Passes the rows of a container listing through the pipeline without serializing them.
 
-Filters change rows, and the S3 API reads them. To write them as JSON for the next one who parses it again would take
-more time than all else that is done to a page, so that who wants rows says so (environ.TAKES_ROWS) and may get a
-ListingRows for a body. It is JSON to whoever does not know it.
+Filters change rows, and the S3 API reads them. Writing JSON only for the next filter to parse it would cost more than
+all other work on a page. A caller that wants rows sets environ.ACCEPTS_ROWS and may then get a ListingRows as the body.
+To any other reader, that body is JSON.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ Row = dict[str, Any]
 
 
 class ListingRows:
-    """A body whose length nobody has said."""
+    """A listing body that holds parsed rows. Its response has no Content-Length."""
 
     __slots__ = ("rows",)
 
@@ -30,7 +30,7 @@ class ListingRows:
 
 
 def rows_of(answer: SubResponse) -> list[Row]:
-    """The rows of a listing in JSON. Raises ValueError, BodyTooLarge."""
+    """Returns the rows of a JSON listing response. Raises ValueError or BodyTooLarge."""
     if isinstance(answer.body, ListingRows):
         return answer.body.rows
     found: list[Row] = json.loads(answer.read(LISTING_BYTES_MAX))

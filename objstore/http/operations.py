@@ -1,6 +1,6 @@
-"""Parses a request into the Operation that is authorized (core/operation).
+"""Parses a request into the Operation that is authorized (authz/operation.py).
 
-An S3 request has been parsed by the S3 filter (s3/actions), and its subrequests on the same bucket or object count as
+An S3 request has been parsed by s3/actions.py, and its subrequests on the same bucket or object count as
 that operation. Every other request is a request of the Swift API. doc/s3-access.md has the table of its actions.
 
 A filter that rewrites a request calls keep_operation() first. The rewritten request, and its copies on hidden names,
@@ -56,7 +56,7 @@ _SETTINGS = (
 
 
 def operation_of(environ: Environ) -> Operation:
-    """The operation that a request on a container or an object performs."""
+    """Returns the operation that a request on a container or an object performs."""
     account, bucket, key, _ = _names(environ)
     kept: Operation | None = environ.get(keys.OPERATION)
     if kept is not None and (kept.method, kept.account, kept.bucket, kept.key) == (
@@ -72,8 +72,10 @@ def keep_operation(environ: Environ) -> None:
 
 
 def keep_plain_read(environ: Environ) -> None:
-    """Marks a request as a read of the current version of the object in its path, which a link has led to. An S3
-    request for tags, an ACL or attributes shows those of that object, and needs the permission there too."""
+    """Marks a request as a read of the current version of the object in its path, which is the target of a symlink.
+
+    An S3 request for tags, an ACL or attributes shows those of the target, and needs the permission there too.
+    """
     operation = _of_object(environ, "")
     s3: S3Request | None = environ.get(keys.S3_REQUEST)
     if s3 is not None and s3.action.startswith("s3:GetObject"):
@@ -83,18 +85,20 @@ def keep_plain_read(environ: Environ) -> None:
 
 
 def requested_version(environ: Environ) -> str:
-    """The version-id of a request, or '' if it has none. Filters and authorization both read it here."""
+    """Returns the version-id of a request, or '' if it has none. Filters and authorization both read it here."""
     return parameter(environ, VERSION_PARAMETER) or ""
 
 
 def sets_expiry(environ: Environ) -> bool:
-    """Whether a PUT or POST schedules the deletion of its object."""
+    """Returns whether a PUT or POST schedules the deletion of its object."""
     return any(key in environ for key in _EXPIRY_KEYS)
 
 
 def visible_container(container: str) -> str:
-    """The container whose rules apply to this one: a hidden container (NUL, a kind, NUL, a name) follows the container
-    that it is kept for."""
+    """Returns the container whose rules apply to this one.
+
+    A hidden container, whose name is NUL, a kind, NUL and a name, follows the container that it belongs to.
+    """
     return container.rpartition(RESERVED)[2] if container.startswith(RESERVED) else container
 
 
@@ -111,7 +115,7 @@ def _parsed(environ: Environ) -> Operation:
 
 
 def _reads_copy_source(environ: Environ, s3: S3Request) -> bool:
-    """A copy of an object onto itself reads it as well. The parts of an upload are read by their writer."""
+    """Returns whether this GET reads the source of a copy onto itself, and not the parts of the writer's upload."""
     return environ["REQUEST_METHOD"] == "GET" and s3.action == "s3:PutObject" and keys.HIDDEN not in environ
 
 
@@ -133,8 +137,10 @@ def _of_object(environ: Environ, version: str) -> Operation:
 
 
 def _with_upload_effects(operation: Operation, environ: Environ) -> Operation:
-    """Adds what a write does besides storing the object. These are read from the headers that will be stored, because a
-    copy takes tags and expiry from its source."""
+    """Adds the effects of a write besides storing the object.
+
+    They are read from the headers that will be stored, because a copy takes tags and expiry from its source.
+    """
     permissions = list(operation.permissions)
     values = {key: value for key, value in operation.values.items() if not key.startswith(REQUEST_TAG[:-1])}
     tags = stored_tags(lambda name: environ.get(environ_key(name)))
@@ -149,7 +155,7 @@ def _with_upload_effects(operation: Operation, environ: Environ) -> Operation:
 
 
 def _canonical(version: str) -> str:
-    """A version id as listings show it. The Swift API accepts other spellings of the same timestamp."""
+    """Returns a version id as listings show it. The Swift API accepts other spellings of the same timestamp."""
     try:
         return Timestamp.parse(version).normal
     except InvalidTimestamp:
@@ -184,7 +190,7 @@ def _setting_permissions(environ: Environ) -> Iterator[Permission]:
 
 
 def _listing_values(request: Request) -> Values:
-    """The values of the selection that the container server will list, read with that server's own parser."""
+    """Returns the values of the selection that the container server will list, read with that server's own parser."""
     try:
         selection = selection_of(request, _ANY_LIMIT)
     except BadRequest:

@@ -1,10 +1,10 @@
-"""The HTTP/1.1 client for services outside of the cluster: an identity service, a key manager, another cluster's proxy.
+"""The HTTP/1.1 client for services outside the cluster, such as Keystone, a key manager or another cluster's proxy.
 
-http:// and https:// URLs over the same connections as those among our servers (http/client.py), so that it waits in
-green threads only. TLS verifies the server's name and certificate; idle connections are kept and used again. Redirects
-are answers like others: nobody is sent anywhere by a service. Every wait has a deadline, every whole answer a limit.
+It serves http:// and https:// URLs with the same connections as the internal client (http/client/api.py), so it blocks
+only green threads. TLS verifies the server's name and certificate, and idle connections are reused. Redirects are
+returned and never followed. Every wait has a deadline, and every buffered response has a size limit.
 
-What goes wrong is a ServiceError that says what was asked of whom, and never more of a URL than its path.
+A failure raises a ServiceError that names the method and the URL, but never the URL's query.
 """
 
 from __future__ import annotations
@@ -48,37 +48,39 @@ Headers = Iterable[tuple[str, str]]
 _INTERIM_AT_MOST = 8
 _IDLE_PER_ADDRESS = 8
 _IDLE_S = 10.0
-"""Others close idle connections early: whoever waits longer meets their closing."""
+"""Other servers close idle connections early, so a longer wait would race with their close."""
 _BLOCK_BYTES = 65536
-_REPEATABLE = frozenset(("GET", "HEAD", "PUT", "DELETE", "OPTIONS"))
-"""Methods that mean the same when asked twice (RFC 9110 9.2.2): an idle connection that proves dead may be replaced."""
+_IDEMPOTENT = frozenset(("GET", "HEAD", "PUT", "DELETE", "OPTIONS"))
+"""The idempotent methods (RFC 9110 9.2.2). Such a request is repeated if an idle connection proves dead."""
 
 
 class ServiceError(DomainError):
-    """A service outside of the cluster did not answer as a service should."""
+    """A request to a service outside the cluster failed."""
 
 
 class ServiceUnreachable(ServiceError):
-    """No connection: refused, no such name, not in time, or a certificate that is not trusted. Nothing was asked."""
+    """The request was not sent: the connection was refused or timed out, or the name or certificate was not valid."""
 
 
 class ServiceSilent(ServiceError):
-    """It let a deadline pass. What was asked may have been done."""
+    """The service missed a deadline. It may have executed the request."""
 
 
 class ServiceBroken(ServiceError):
-    """It closed or reset the connection in the middle. What was asked may have been done."""
+    """The service closed or reset the connection during the exchange. It may have executed the request."""
 
 
 class BadAnswer(ServiceError):
-    """Its bytes are no HTTP, or more than the limit."""
+    """The response is not valid HTTP or exceeds the size limit."""
 
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """How servers are known. ca_file: authorities in PEM; None: the system's. is_insecure: believe anybody.
+    """The TLS settings for connections to a service.
 
-    cert_file, key_file: what we show of ourselves where a server asks for that; the key may stand in cert_file.
+    ca_file: A PEM file of certificate authorities. None selects the system's.
+    is_insecure: Whether to skip the verification of the server.
+    cert_file, key_file: The client certificate, for servers that request one. cert_file may include the key.
     """
 
     ca_file: str | None = None
@@ -87,7 +89,7 @@ class Trust:
     key_file: str | None = None
 
     def context(self) -> ssl.SSLContext:
-        """Raises ValueError for files that cannot be used."""
+        """Builds the TLS context. Raises ValueError if a file cannot be used."""
         try:
             context = client_context(
                 self.ca_file, is_insecure=self.is_insecure, cert_file=self.cert_file, key_file=self.key_file
@@ -101,7 +103,7 @@ class Trust:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A whole one. headers: by lower-case name, repeated ones joined by a comma."""
+    """A complete response. headers has lower-case names, and repeated headers are joined by commas."""
 
     status: int
     reason: str
@@ -110,7 +112,7 @@ class Answer:
 
 
 class Outgoing:
-    """Asks any URL. One per consumer (they differ in trust and time), used by green threads only."""
+    """A client for any URL, for green threads only. Each consumer has its own, with its own trust and timeouts."""
 
     def __init__(
         self,
@@ -120,16 +122,17 @@ class Outgoing:
         connect_timeout_s: float = 5.0,
         timeout_s: float = 10.0,
     ) -> None:
-        """proxy: of proxy_address(). timeout_s: for every wait: a send that moves, the head, more of a body.
+        """Configures the client. Raises ValueError if a file in trust cannot be used.
 
-        Raises ValueError for files of trust that cannot be used.
+        proxy: The result of proxy_address().
+        timeout_s: The limit for each wait: for progress in sending, for the head, and for more of the body.
         """
         self._trust = trust or Trust()
         self._proxy = proxy
         self._connect_timeout_s = connect_timeout_s
         self._timeout_s = timeout_s
         self._plain = self._pool(None)
-        # The system's authorities are many: read when the first https:// is asked. Files of our own are checked now.
+        # The system's many authorities are loaded for the first https:// request. Configured files are checked now.
         self._secure = self._pool(self._trust.context()) if trust not in (None, Trust()) else None
 
     def request(
@@ -142,13 +145,16 @@ class Outgoing:
         limit_bytes: int = 1 << 20,
         deadline_s: float | None = None,
     ) -> Answer:
-        """One whole exchange, any status. limit_bytes: of the answer's body. deadline_s: for everything together, the
-        connection too; default: three times timeout_s. Raises ServiceError."""
+        """Performs one exchange and returns the response, whatever its status. Raises ServiceError.
+
+        limit_bytes: The maximum size of the response's body.
+        deadline_s: The limit for the whole exchange, including the connection. The default is three times timeout_s.
+        """
         seconds = 3 * self._timeout_s if deadline_s is None else deadline_s
         target = _parsed(url)
         try:
-            with green.deadline(seconds), self._opened(method, target, headers, body, len(body)) as answer:
-                return Answer(answer.status, answer.reason, answer.headers, answer.read_all(limit_bytes))
+            with green.deadline(seconds), self._opened(method, target, headers, body, len(body)) as response:
+                return Answer(response.status, response.reason, response.headers, response.read_all(limit_bytes))
         except TimedOut:
             raise ServiceSilent(f"{method} {target.loggable}: no complete response within {seconds:g} s") from None
 
@@ -160,11 +166,13 @@ class Outgoing:
         body: bytes | Iterable[bytes] = b"",
         length: int | None = None,
     ) -> OpenAnswer:
-        """An answer whose body is read in blocks; the caller closes it (it is a context manager).
+        """Sends a request and returns a response whose body is streamed. The caller closes it; it is a context manager.
 
-        body: bytes, or blocks of bytes, length of them in all. A service that answers before it has everything gets no
-        more; its answer counts. What the blocks raise comes out here, and the service sees the request cut off. Raises
-        ServiceError, and ValueError for blocks of another length.
+        body: Bytes, or blocks of bytes that total `length`.
+
+        If the service responds before it has the whole body, sending stops and that response is returned. An exception
+        from the blocks propagates, and the service sees a truncated request. Raises ServiceError, or ValueError if the
+        blocks have a different length.
         """
         if length is None:
             assert isinstance(body, bytes), "the length of blocks has to be known"
@@ -172,7 +180,7 @@ class Outgoing:
         return self._opened(method, _parsed(url), headers, body, length)
 
     def close(self) -> None:
-        """Close what is idle."""
+        """Closes the idle connections."""
         self._plain.close()
         if self._secure is not None:
             self._secure.close()
@@ -193,7 +201,7 @@ class Outgoing:
         exchange = _Exchange(method, url, self._target(url), headers, body, length, self._timeout_s)
         pool = self._pool_for(url)
         try:
-            if method in _REPEATABLE:
+            if method in _IDEMPOTENT:
                 connection = pool.connect(url.host, url.port, self._connect_timeout_s)
                 try:
                     return exchange.run(connection)
@@ -209,7 +217,7 @@ class Outgoing:
 
 
 class _Exchange:
-    """A request on its way out. has_begun_blocks: its body cannot be sent again."""
+    """An outgoing request. Once has_begun_blocks is true, its body cannot be sent again."""
 
     def __init__(
         self,
@@ -233,15 +241,15 @@ class _Exchange:
         self.has_begun_blocks = False
 
     def run(self, connection: Connection) -> OpenAnswer:
-        """Raises PeerError, ValueError, and what the blocks raise; the connection is closed then."""
+        """Sends the request. On PeerError, ValueError or an exception from the blocks, it closes the connection."""
         try:
-            head = self._asked(connection)
+            head = self._send_and_read_head(connection)
         except BaseException:
             connection.close()
             raise
         return OpenAnswer(connection, head, self._what, self._timeout_s)
 
-    def _asked(self, connection: Connection) -> ResponseHead:
+    def _send_and_read_head(self, connection: Connection) -> ResponseHead:
         whole = self._body if isinstance(self._body, bytes) else b""
         connection.send_request(self._method, self._target, self._headers, whole, timeout_s=self._timeout_s)
         early = None if isinstance(self._body, bytes) else self._send_blocks(connection, self._body)
@@ -254,7 +262,7 @@ class _Exchange:
         raise BadResponse(f"more than {_INTERIM_AT_MOST} interim responses")
 
     def _send_blocks(self, connection: Connection, blocks: Iterable[bytes]) -> ResponseHead | None:
-        """All of the body; or the answer that came before its end."""
+        """Sends the whole body and returns None, or returns the response that arrived before the end."""
         left = self._length
         for block in blocks:
             self.has_begun_blocks = True
@@ -264,7 +272,7 @@ class _Exchange:
             try:
                 connection.send(block, self._timeout_s)
             except (PeerBroken, PeerTimedOut):
-                # It may have refused before it stopped to listen.
+                # The service may have sent a refusal before it stopped reading.
                 early = _final(connection)
                 if early is None:
                     raise
@@ -278,7 +286,7 @@ class _Exchange:
 
 
 def _final(connection: Connection) -> ResponseHead | None:
-    """A final answer that is there already."""
+    """Returns the head of the final response if it has already arrived."""
     for _ in range(_INTERIM_AT_MOST):
         head = connection.try_read_head()
         if head is None or head.status >= HTTPStatus.OK:
@@ -287,9 +295,10 @@ def _final(connection: Connection) -> ResponseHead | None:
 
 
 class OpenAnswer:
-    """An answer whose body is still to come. Read to its end, its connection is kept; closed before, it is not.
+    """A response whose body has not been read yet. Its connection is reused only if the body is read to its end.
 
-    headers: by lower-case name, repeated ones joined by a comma. length: bytes of body; None when only its end tells.
+    headers: The values by lower-case name. Repeated headers are joined by commas.
+    length: The size of the body in bytes, or None if it is unknown.
     """
 
     def __init__(self, connection: Connection, head: ResponseHead, what: str, timeout_s: float) -> None:
@@ -308,14 +317,14 @@ class OpenAnswer:
         self.close()
 
     def read_some(self, size: int = _BLOCK_BYTES) -> bytes:
-        """What is there, at least a byte; b"" at the end, never before it. Raises ServiceError."""
+        """Returns the available bytes, at least one. Only the end of the body yields b"". Raises ServiceError."""
         try:
             return self._connection.read_some(size, self._timeout_s)
         except PeerError as error:
             raise _service_error(self._what, error) from None
 
     def read_all(self, limit_bytes: int) -> bytes:
-        """The rest. Raises ServiceError, BadAnswer when it is more than limit_bytes."""
+        """Returns the rest of the body. Raises ServiceError, in particular BadServiceResponse above limit_bytes."""
         try:
             return self._connection.read_all(limit_bytes, self._timeout_s)
         except PeerError as error:
@@ -330,7 +339,7 @@ class OpenAnswer:
 
 
 def proxy_address(url: str) -> tuple[str, int]:
-    """The address of a forward proxy, given as http://host:port. Raises ValueError."""
+    """Returns the address of a forward proxy that is given as http://host:port. Raises ValueError."""
     parsed = parse_url(url)
     if parsed.scheme != "http" or parsed.target != "/":
         raise ValueError("a forward proxy must be given as http://host:port")

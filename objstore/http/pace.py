@@ -1,8 +1,8 @@
-"""A floor under the rate of a request body: a client that dribbles may not hold a connection, and what the servers
-behind it keep ready for the upload, for as long as it likes.
+"""Enforces a minimum rate for request bodies.
 
-Only the time in which the client is waited for counts, not the time in which nobody reads. The deadlines are those of
-the stream's waits, so nothing has to watch over it.
+A client that trickles its body must not hold a connection, and the storage servers' resources for the upload,
+indefinitely. Only time spent waiting for the client counts, and not time in which the application does not read. The
+stream's own timeouts enforce the limit, so no watchdog is needed.
 """
 
 from __future__ import annotations
@@ -14,14 +14,16 @@ __all__ = ["PacedBody"]
 
 
 class PacedBody:
-    """The BodyStream of one request. Every byte buys 1 / bytes_per_s of waiting; reads raise TimedOut when the purse,
-    which never holds more than grace_s, is empty. So a fast beginning does not pay for a slow end.
+    """The RequestStream of one request, with a budget of waiting time.
+
+    Each byte adds 1 / bytes_per_s seconds to the budget, and reads raise TimedOut when it is exhausted. The budget
+    never exceeds grace_s, so a fast start does not excuse a slow end.
     """
 
     __slots__ = ("_stream", "_bytes_per_s", "_grace_s", "_left_s")
 
     def __init__(self, stream: BodyStream, bytes_per_s: float, grace_s: float) -> None:
-        """bytes_per_s: above zero. grace_s: waiting that is allowed without any bytes."""
+        """bytes_per_s must be positive. grace_s is the longest wait that is allowed without any bytes."""
         self._stream = stream
         self._bytes_per_s = bytes_per_s
         self._grace_s = grace_s
@@ -40,7 +42,7 @@ class PacedBody:
         return count
 
     def send(self, data: bytes | bytearray | memoryview, timeout_s: float) -> None:
-        """The 100 Continue."""
+        """Sends the 100 Continue."""
         self._stream.send(data, timeout_s)
 
     def _bounded(self, timeout_s: float) -> float:

@@ -1,9 +1,9 @@
-"""One exchange with a peer: HTTP/1.1 as a client speaks it, green or without waiting.
+"""The client's side of one HTTP/1.1 exchange with a peer.
 
-A Connection belongs to one green thread at a time and carries one exchange: send_request (and send, for a body),
-read_head, then the body, then release(). The try_ calls never wait: one green thread can feed many peers with
-green.wait_any over their descriptors, and wait for the first of many answers with wait_for_head. Nothing is added to a
-request but the cluster identity of its pool (http/peer_identity.py).
+A PeerConnection belongs to one green thread at a time and carries one exchange. The caller calls send_request(), send()
+for more of the body, and read_head(), then reads the body and calls release(). The try_ methods never wait, so one
+green thread can feed many peers with green.wait_any, and wait for the first of many responses with wait_for_head(). The
+only header that is added to a request is the pool's cluster identity (http/client/peer_identity.py).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from objstore.wire.identity import REFUSED
 _RECEIVE_BYTES = 65536
 _FINAL = HTTPStatus.OK
 PIECES_AT_MOST = 64
-"""Far below what the kernel takes in one call (IOV_MAX, 1024)."""
+"""The most pieces in one send. This is far below the kernel's limit (IOV_MAX, 1024)."""
 _FRAMING = FramingLimits()
 _SPLICE = os.SPLICE_F_NONBLOCK | os.SPLICE_F_MOVE
 
@@ -44,26 +44,26 @@ Address = tuple[str, int]
 
 
 class Home(Protocol):
-    """Where a connection goes when its exchange is whole on both sides."""
+    """The pool that takes a connection back after a complete exchange."""
 
     def park(self, address: Address, stream: PeerStream) -> None: ...
 
 
 class Watched(Protocol):
-    """Whatever an answer may come by."""
+    """Anything on which a response can arrive."""
 
     @property
     def watch(self) -> Watch: ...
 
 
 class Connection:
-    """One exchange with one peer. After an error: close()."""
+    """One exchange with one peer. After an error, the caller must call close()."""
 
     __slots__ = (
         "fd",
         "is_reused",
         "has_answer_begun",
-        "_home",
+        "_keeper",
         "_address",
         "_stream",
         "_scanner",
@@ -73,7 +73,7 @@ class Connection:
         "_keeps_alive",
         "_unsent",
         "_is_drained",
-        "_may_change_over",
+        "_may_upgrade",
         "_is_closed",
         "_identity",
         "_is_identified",
@@ -85,7 +85,7 @@ class Connection:
         self.fd = stream.fd
         self.is_reused = is_reused
         self.has_answer_begun = False
-        self._home = home
+        self._keeper = home
         self._address = address
         self._stream = stream
         self._scanner = HeadScanner(RESPONSE_LIMITS)
@@ -94,15 +94,15 @@ class Connection:
         self._method = ""
         self._keeps_alive = False
         self._unsent: int | None = 0
-        # Nothing has come on a connection that was silent a moment ago; whatever comes from now on makes an edge.
+        # The connection was idle a moment ago, so nothing is buffered and any new data raises an edge.
         self._is_drained = True
-        self._may_change_over = False
+        self._may_upgrade = False
         self._is_closed = False
         self._identity = peer
         self._is_identified = True
 
     def identify(self) -> None:
-        """Check the server behind a new connection, now or when it first responds. Raises WrongServer."""
+        """Checks the server behind a new connection, now or when it first responds. Raises WrongServer."""
         if self._identity is not None:
             self._is_identified = self._identity.check_before_request()
 
@@ -111,12 +111,13 @@ class Connection:
     def send_request(
         self, method: str, target: str, headers: Iterable[tuple[str, str]], body: bytes = b"", *, timeout_s: float
     ) -> None:
-        """Head and body in one send. target: percent-encoded. Raises ValueError for what would split the head."""
+        """Sends the head and the body in one call. target is percent-encoded. Raises ValueError for an invalid
+        header."""
         headers = list(headers)
         self._method = method
         self._unsent = 0
         for name, value in headers:
-            # By their length first: these are two of twenty.
+            # The lengths are compared first because that is cheaper, and only two of about twenty headers matter.
             if len(name) == 14 and name.lower() == "content-length":
                 self._unsent = int(value)
             elif len(name) == 17 and name.lower() == "transfer-encoding":
@@ -128,12 +129,12 @@ class Connection:
         self._send(head + body if body else head, timeout_s)
 
     def send(self, data: bytes | bytearray | memoryview, timeout_s: float) -> None:
-        """More of the body, as it stands on the wire (chunk heads are the caller's)."""
+        """Sends more of the body verbatim. The caller supplies any chunk framing."""
         self._count(len(data))
         self._send(data, timeout_s)
 
     def try_send(self, data: bytes | bytearray | memoryview) -> int:
-        """How many bytes of data the kernel took, without waiting; 0 when its buffer is full."""
+        """Sends without waiting, and returns how many bytes the kernel accepted. That is 0 if its buffer is full."""
         try:
             sent = self._stream.try_send(data)
         except OSError as error:
@@ -142,7 +143,7 @@ class Connection:
         return sent
 
     def try_send_pieces(self, pieces: Sequence[bytes | memoryview]) -> int:
-        """As try_send, of several pieces one after the other (at most PIECES_AT_MOST)."""
+        """Works like try_send() on a sequence of at most PIECES_AT_MOST pieces."""
         try:
             sent = self._stream.try_send_pieces(pieces)
         except OSError as error:
@@ -151,7 +152,7 @@ class Connection:
         return sent
 
     def mark_request_whole(self) -> None:
-        """The last chunk of a chunked request has been sent: the connection may be used again."""
+        """Records that the last chunk of a chunked request has been sent, so that the connection can be reused."""
         if self._unsent is None:
             self._unsent = 0
 
@@ -165,15 +166,17 @@ class Connection:
         except OSError as error:
             raise self._broken(error) from None
         except TimedOut:
-            raise self._late("accepted no data", timeout_s) from None
+            raise self._timed_out("accepted no data", timeout_s) from None
 
     def change_over(self, method: str, protocol: str, timeout_s: float) -> PeerStream | None:
-        """Ask the peer to speak another protocol on this connection (http/lines.py): the connection, which is the
-        caller's then, or None from a peer that goes on with HTTP."""
+        """Requests an upgrade to another protocol (http/protocol/lines.py).
+
+        Returns the stream, which then belongs to the caller, or None if the peer declines.
+        """
         self.send_request(
             method, "/", [("Host", "localhost"), ("Connection", "Upgrade"), ("Upgrade", protocol)], timeout_s=timeout_s
         )
-        self._may_change_over = True
+        self._may_upgrade = True
         head = self.read_head(timeout_s)
         if head.status == HTTPStatus.SWITCHING_PROTOCOLS and head.headers.get("upgrade") == protocol and not self._held:
             self._is_closed = True
@@ -185,14 +188,15 @@ class Connection:
 
     @property
     def is_quiet(self) -> bool:
-        """Nothing has come since the last look, as far as the hub has told: not worth another one while waiting."""
+        """Whether the hub has reported no data since the last read, so that another read attempt would be wasted."""
         if not self._is_drained or self._held:
             return False
         watch = self._stream.watch
         return not watch.is_readable and not watch.has_hung_up
 
     def try_read_head(self) -> ResponseHead | None:
-        """The next head, final or interim, if it is there. Waits only for a probe that identify() has postponed."""
+        """Returns the next final or interim head if it has arrived. It waits only for a probe that identify()
+        postponed."""
         while True:
             data: bytes | None = self._held
             if data:
@@ -203,7 +207,7 @@ class Connection:
                     data = self._stream.try_recv(_RECEIVE_BYTES)
                 except OSError as error:
                     raise self._broken(error) from None
-                # A short read took all there was.
+                # A short read emptied the socket.
                 self._is_drained = data is None or len(data) < _RECEIVE_BYTES
                 if data is None:
                     return None
@@ -218,14 +222,14 @@ class Connection:
                 raise BadResponse(f"{self._peer}: {error.reason}") from None
 
     def read_head(self, timeout_s: float) -> ResponseHead:
-        """Wait for the next head, final or interim. timeout_s: until the whole head is there."""
+        """Waits for the next final or interim head. timeout_s covers the whole head."""
         head = self.try_read_head()
         if head is not None:
             return head
         deadline = monotonic() + timeout_s
         while head is None:
             if not self.wait_for_head(deadline):
-                raise self._late("no response head", timeout_s)
+                raise self._timed_out("no response head", timeout_s)
             head = self.try_read_head()
         return head
 
@@ -234,8 +238,10 @@ class Connection:
         return self._stream.watch
 
     def wait_for_head(self, deadline_s: float, others: Sequence[Watched] = ()) -> bool:
-        """Wait for more, here or on one of others, after try_read_head() has found nothing on any of them; False at the
-        deadline (of green.monotonic)."""
+        """Waits for data on this connection or one of the others, after try_read_head() found none on any of them.
+
+        Returns False at the deadline, which is a time of green.monotonic.
+        """
         if others:
             return wait_any_readable([self.watch, *[other.watch for other in others]], deadline_s)
         try:
@@ -253,7 +259,7 @@ class Connection:
             if not self._is_identified:
                 self._is_identified = self._identity.check_after_response()
         if head.status < _FINAL:
-            if head.status == HTTPStatus.SWITCHING_PROTOCOLS and not self._may_change_over:
+            if head.status == HTTPStatus.SWITCHING_PROTOCOLS and not self._may_upgrade:
                 raise BadResponse(f"{self._peer}: switched protocols without a request to do so")
             self._held = rest
             return head
@@ -262,7 +268,7 @@ class Connection:
         return head
 
     def read(self, size: int, timeout_s: float) -> bytes:
-        """Exactly size bytes of body but at its end. timeout_s: for every wait for progress."""
+        """Returns exactly size bytes of the body, or fewer at its end. timeout_s applies to each wait for progress."""
         assert self._reader is not None, "read_head() first"
         try:
             return self._reader.read(size, timeout_s)
@@ -270,7 +276,7 @@ class Connection:
             raise self._failed_body(error, timeout_s) from None
 
     def read_some(self, size: int, timeout_s: float) -> bytes:
-        """What is there, at least a byte; b"" at the end of the body."""
+        """Returns the available bytes, at least one, or b"" at the end of the body."""
         assert self._reader is not None, "read_head() first"
         try:
             return self._reader.read_some(size, timeout_s)
@@ -278,7 +284,7 @@ class Connection:
             raise self._failed_body(error, timeout_s) from None
 
     def readinto(self, view: memoryview, timeout_s: float) -> int:
-        """What is there, at least a byte; 0 at the end of the body."""
+        """Reads the available bytes and returns their number, which is 0 only at the end of the body."""
         assert self._reader is not None, "read_head() first"
         try:
             return self._reader.readinto(view, timeout_s)
@@ -286,7 +292,7 @@ class Connection:
             raise self._failed_body(error, timeout_s) from None
 
     def readline(self, limit: int, timeout_s: float) -> bytes:
-        """Body up to and with LF; less when limit or the end of the body comes first."""
+        """Returns one line of the body with its LF, or less if the limit or the end of the body comes first."""
         assert self._reader is not None, "read_head() first"
         try:
             return self._reader.readline(limit, timeout_s)
@@ -294,7 +300,7 @@ class Connection:
             raise self._failed_body(error, timeout_s) from None
 
     def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
-        """The rest of the body. Raises BadResponse when it is longer than limit_bytes."""
+        """Returns the rest of the body. Raises BadResponse if it is longer than limit_bytes."""
         if self._reader is not None and self._reader.is_done:
             return b""
         data = self.read(limit_bytes + 1, timeout_s)
@@ -303,7 +309,7 @@ class Connection:
         return data
 
     def read_whole(self, length: int, timeout_s: float) -> memoryview:
-        """A body whose length the head has said, received into memory of its own. timeout_s: as for read()."""
+        """Reads a body of known length into a new buffer. timeout_s is as in read()."""
         view = memoryview(bytearray(length))
         got = 0
         while got < length:
@@ -314,9 +320,9 @@ class Connection:
         return view
 
     def transfer(self, sink: Sink, count: int, timeout_s: float) -> None:
-        """Send the next count bytes of body on, through a pipe and never through Python where the framing allows.
+        """Forwards the next count bytes of the body to a sink, by splice wherever the framing allows.
 
-        Raises what sink raises, PeerBroken when the body ends before count, PeerTimedOut.
+        Raises the sink's errors, PeerTimedOut, or PeerBroken if the body ends too early.
         """
         reader = self._reader
         assert reader is not None, "read_head() first"
@@ -346,7 +352,7 @@ class Connection:
         except OSError as error:
             raise self._broken(error) from None
         except TimedOut:
-            raise self._late("sent no more of the body", timeout_s) from None
+            raise self._timed_out("sent no more of the body", timeout_s) from None
         if not taken:
             raise PeerBroken(f"{self._peer}: closed in the middle of the body")
         return taken
@@ -354,7 +360,7 @@ class Connection:
     # Ending
 
     def release(self) -> None:
-        """Keep the connection for the next exchange when this one is whole on both sides; else close it."""
+        """Returns the connection to the pool if the request and the response are complete, and otherwise closes it."""
         reader = self._reader
         if (
             not self._is_closed
@@ -367,19 +373,22 @@ class Connection:
             and not self._stream.watch.has_hung_up
         ):
             self._is_closed = True
-            self._home.park(self._address, self._stream)
+            self._keeper.park(self._address, self._stream)
         else:
             self.close()
 
     def close(self) -> None:
-        """What was sent still arrives, even after a cut network is whole again: the kernel goes on trying."""
+        """Closes the connection. The kernel keeps trying to deliver what was sent, even across a network partition."""
         if not self._is_closed:
             self._is_closed = True
             self._stream.close()
 
     def abort(self) -> None:
-        """close(), and what has not arrived yet never does. For requests whose meaning depends on when they are heard:
-        counts without a timestamp would be taken for newer than what was said since."""
+        """Closes the connection and discards the data that has not been delivered.
+
+        This is for requests whose meaning depends on when they arrive. Late counts without a timestamp would be
+        mistaken for newer than those that were sent since.
+        """
         if not self._is_closed:
             self._is_closed = True
             self._stream.abort()
@@ -391,14 +400,14 @@ class Connection:
     def _broken(self, error: OSError) -> PeerBroken:
         return PeerBroken(f"{self._peer}: {error.strerror or error}")
 
-    def _late(self, what: str, timeout_s: float) -> PeerTimedOut:
+    def _timed_out(self, what: str, timeout_s: float) -> PeerTimedOut:
         return PeerTimedOut(f"{self._peer}: {what} within {timeout_s:g} s")
 
     def _failed_body(self, error: Exception, timeout_s: float) -> PeerError:
         if isinstance(error, OSError):
             return self._broken(error)
         if isinstance(error, TimedOut):
-            return self._late("sent no more of the body", timeout_s)
+            return self._timed_out("sent no more of the body", timeout_s)
         if isinstance(error, ClosedEarly):
             return PeerBroken(f"{self._peer}: {error}")
         return BadResponse(f"{self._peer}: {error}")

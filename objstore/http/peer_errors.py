@@ -1,4 +1,4 @@
-"""What an exchange with a peer may fail with."""
+"""The errors of an exchange with a peer."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ class PeerError(Exception):
 
 
 class ConnectFailed(PeerError):
-    """No connection: refused, unreachable, or not in time."""
+    """The connection was refused, the peer was unreachable, or the attempt timed out."""
 
 
 class ConnectTimedOut(ConnectFailed):
-    """No connection in time: nobody has said no."""
+    """The connection attempt timed out without being refused."""
 
 
 class WrongServer(ConnectFailed):
-    """The server at the address is of another cluster or another place, so the intended one was not reached."""
+    """The server at the address belongs to another cluster or location, so the intended one was not reached."""
 
 
 class PeerTimedOut(PeerError):
-    """The peer let a deadline pass in the middle of an exchange."""
+    """The peer missed a deadline during an exchange."""
 
 
 class PeerBroken(PeerError):
@@ -28,4 +28,4 @@ class PeerBroken(PeerError):
 
 
 class BadResponse(PeerError):
-    """The peer's bytes are no HTTP/1.1 response."""
+    """The peer's bytes are not a valid HTTP/1.1 response."""

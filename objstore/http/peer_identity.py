@@ -45,7 +45,7 @@ _log = logging.getLogger("objstore.peers")
 
 
 class ProbeResponse(NamedTuple):
-    """headers: by lower-case name."""
+    """The response to a probe. headers has lower-case names."""
 
     status: int
     headers: Mapping[str, str]
@@ -53,7 +53,7 @@ class ProbeResponse(NamedTuple):
 
 
 Send = Callable[[str, str], ProbeResponse]
-"""(method, path) -> the response. Raises PeerError."""
+"""Takes a method and a path, sends that request and returns the response. Raises PeerError."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,11 +71,14 @@ class ClusterIdentity:
         return target_header(self.cluster, shown(address))
 
     def probe(self, send: Send) -> str:
-        """Why a server is the wrong one; "" if it is the right one or cannot be identified. send: must add header().
+        """Returns why a server is the wrong one, or "" if it is the right one or cannot be identified.
 
-        A server of the previous release is foreign only if its swift.conf and all of its rings differ from ours: either
-        difference alone is normal during maintenance. Swift's files are copied by hand, so they prove nothing.
-        Raises PeerError."""
+        A server of the previous release is foreign only if its swift.conf and all of its rings differ from ours,
+        because either difference alone is normal during maintenance. Swift's files are copied by hand, so they prove
+        nothing.
+
+        send must add header() to its requests. Raises PeerError.
+        """
         headers = send("OPTIONS", "/").headers
         if REFUSED in headers:
             return headers[REFUSED]
@@ -86,7 +89,7 @@ class ClusterIdentity:
         return ""
 
     def _differ(self, send: Send, report: str, pattern: str) -> bool:
-        """Whether both sides have such files, and no file is the same on both."""
+        """Returns whether both sides have such files and no file is the same on both."""
         theirs = _reported_digests(send("GET", f"/recon/{report}"))
         try:
             ours = {
@@ -113,7 +116,7 @@ def calling_as(identity: ClusterIdentity) -> Iterator[None]:
 
 
 class Peer:
-    """What one pool knows about the server at one address. header: for each request to it."""
+    """Verifies the identity of the server at one address, for one pool. Each request to it carries `header`."""
 
     def __init__(
         self,
@@ -122,7 +125,7 @@ class Peer:
         sender: Callable[[float], Send],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """sender: given a timeout, returns how to send the requests of a probe."""
+        """sender takes a timeout and returns the function that sends the requests of a probe."""
         self.header = identity.header(address)
         self._identity = identity
         self._name = shown(address)
@@ -132,7 +135,7 @@ class Peer:
         self._probed_s = self._no_delay_until_s = self._logged_s = -math.inf
 
     def check_before_request(self) -> bool:
-        """For a new connection. False means that check_after_response() must follow. Raises WrongServer."""
+        """Checks a new connection. False means that check_after_response() must follow. Raises WrongServer."""
         now_s = self._clock()
         if now_s - self._probed_s >= RECHECK_S and now_s >= self._no_delay_until_s:
             # Set first, so that concurrent connections do not start probes of their own.
@@ -142,20 +145,24 @@ class Peer:
         return self._clock() - self._probed_s < RECHECK_S
 
     def check_after_response(self) -> bool:
-        """False means that the server is still unidentified: do not reuse the connection. Raises WrongServer."""
+        """Completes the check. False means that the server is still unidentified and the connection must not be reused.
+
+        Raises WrongServer.
+        """
         is_known = self._clock() - self._probed_s < RECHECK_S or self._probe(AFTER_RESPONSE_S)
         self._raise_if_wrong()
         return is_known
 
     def refusal(self, reason: str) -> WrongServer:
-        """The error for a wrong server, which is also logged once per LOG_EVERY_S."""
+        """Returns the error for a wrong server, and logs it at most once per LOG_EVERY_S."""
         if self._clock() - self._logged_s >= LOG_EVERY_S:
             self._logged_s = self._clock()
             _log.error("peer=%s reason=%r: this server is not used; %s", self._name, reason, NEXT_STEP)
         return WrongServer(f"{self._name}: {reason}")
 
     def _probe(self, timeout_s: float) -> bool:
-        """Whether the server responded. If it did not, a server that was wrong stays so until the next probe."""
+        """Returns whether the server responded. If it did not, a server that was wrong stays so until the next
+        probe."""
         try:
             self._problem = self._identity.probe(self._sender(timeout_s))
         except PeerError:
@@ -171,7 +178,7 @@ class Peer:
 
 
 def _reported_digests(response: ProbeResponse) -> set[tuple[str, str]]:
-    """(file name, MD5) of each entry of a recon report; empty for any other response."""
+    """Returns (file name, MD5) for each entry of a recon report, or an empty set for any other response."""
     try:
         report = json.loads(response.body) if response.status == HTTPStatus.OK else None
     except (ValueError, RecursionError):

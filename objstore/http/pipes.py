@@ -1,4 +1,4 @@
-"""Kernel pipes for splice, kept for reuse: making one costs two descriptors and its buffer's pages each time."""
+"""A pool of kernel pipes for splice. Creating a pipe costs two descriptors and the pages of its buffer."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from collections.abc import Iterator
 __all__ = ["PIPE_BYTES", "pipe"]
 
 PIPE_BYTES = 1 << 20
-"""Room asked for per pipe: a quarter of it costs up to half as much CPU again. The kernel may give less (its limit is
-64 MiB per user), which only costs speed."""
+"""The capacity that is requested for each pipe. A quarter of this costs up to 50% more CPU. The kernel may grant less
+(its limit is 64 MiB per user), which only reduces speed."""
 
 _KEPT_AT_MOST = 16
 _idle: list[tuple[int, int]] = []
@@ -20,7 +20,7 @@ _idle_pid = 0
 
 @contextlib.contextmanager
 def pipe() -> Iterator[tuple[int, int]]:
-    """(read end, write end), both non-blocking. Must be empty again at the end of the block; an error discards it."""
+    """Yields the non-blocking read and write ends of a pipe. The block must leave it empty; an error discards it."""
     global _idle_pid
     if _idle_pid != os.getpid():
         _idle.clear()

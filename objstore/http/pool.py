@@ -1,4 +1,4 @@
-"""Idle connections to peers, kept until somebody wants one, the peer closes it, or they are idle too long."""
+"""A pool of idle connections to peers. Each is kept until it is reused, closed by the peer, or idle for too long."""
 
 from __future__ import annotations
 
@@ -18,19 +18,24 @@ from objstore.runtime.green import monotonic
 from objstore.runtime.listen import shown
 
 Dial = Callable[[str, int, float], PeerStream]
-"""(host, port, timeout_s) -> a new connection. Raises ConnectFailed."""
+"""Takes a host, a port and a timeout in seconds, and opens a connection. Raises ConnectFailed."""
 _PROBE_BYTES_MAX = 1 << 16
 
 
 class ConnectionPool:
-    """Idle connections to peers, newest first. One per process, used by green threads only."""
+    """Idle connections to peers, of which the newest is reused first. A process has one pool, for green threads
+    only."""
 
     _all: ClassVar[weakref.WeakSet[ConnectionPool]] = weakref.WeakSet()
 
     def __init__(self, idle_per_address: int = 32, idle_s: float = 45.0, dial: Dial | None = None) -> None:
-        """idle_s: less than the servers' keep-alive timeout, so that the pool lets go first; more than lies between
-        two passes of a replicator. dial: instead of plain TCP to the address (http/dial.py), for services
-        outside the cluster. Any other pool takes the current cluster identity (http/peer_identity.py)."""
+        """Creates an empty pool.
+
+        idle_s: Shorter than the servers' keep-alive timeout, so that the pool closes first, and longer than the
+        interval between two passes of a replicator.
+        dial: Replaces plain TCP, for services outside the cluster (http/client/dial.py). A pool without it takes the
+        current cluster identity (http/client/peer_identity.py).
+        """
         self._all.add(self)
         self._dial = dial
         self._idle_per_address = idle_per_address
@@ -41,7 +46,8 @@ class ConnectionPool:
         self._times = TimesLines(self.connect_new)
 
     def connect(self, host: str, port: int, timeout_s: float) -> Connection:
-        """An idle connection that is not stale, else a new one. host: an IP address or a name. Raises ConnectFailed."""
+        """Returns a usable idle connection, or else a new one. host is an IP address or a name. Raises
+        ConnectFailed."""
         parked = self._idle.get((host, port))
         while parked:
             stream = parked.pop().take()
@@ -50,7 +56,7 @@ class ConnectionPool:
         return self.connect_new(host, port, timeout_s)
 
     def connect_new(self, host: str, port: int, timeout_s: float) -> Connection:
-        """A new connection, whatever is idle. Raises ConnectFailed."""
+        """Opens a new connection even if an idle one exists. Raises ConnectFailed."""
         stream = (self._dial or connected)(host, port, timeout_s)
         connection = Connection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
         try:
@@ -66,7 +72,7 @@ class ConnectionPool:
         return self._peers.get(address)
 
     def _probe(self, address: Address, timeout_s: float, method: str, path: str) -> ProbeResponse:
-        """One request on a connection of its own, so that a timeout does not spoil the caller's connection."""
+        """Sends one request on a separate connection, so that a timeout does not spoil the caller's connection."""
         connection = Connection(self, address, connected(*address, timeout_s), is_reused=False)
         try:
             headers = [("Host", shown(address)), ("Content-Length", "0"), self._peers[address].header]
@@ -78,8 +84,10 @@ class ConnectionPool:
             connection.close()
 
     def times_call(self, host: str, port: int, timeout_s: float) -> TimesCall | None:
-        """For one request of TIMES, on a connection that all of them share; None where it is to go by one of its own.
-        timeout_s: as for connect(); nobody waits for it here."""
+        """Returns a call for one TIMES request on the shared connection, or None if the request must use HTTP.
+
+        timeout_s: The timeout for opening the shared connection, which happens in the background.
+        """
         return self._times.call((host, port), timeout_s)
 
     def park(self, address: Address, stream: PeerStream) -> None:
@@ -101,11 +109,11 @@ class ConnectionPool:
 
     @classmethod
     def idle_in_all(cls) -> int:
-        """Of this process."""
+        """Returns the number of idle connections in all pools of this process."""
         return sum(pool.idle_count for pool in list(cls._all))
 
     def close(self) -> None:
-        """Close what is idle."""
+        """Closes the idle connections."""
         self._times.close()
         for parked in [parked for idle in self._idle.values() for parked in idle]:
             parked.close()
@@ -113,7 +121,8 @@ class ConnectionPool:
 
 
 class _Parked:
-    """An idle connection. The hub wakes it when its peer closes (or says anything), or when it is idle too long."""
+    """An idle connection. The hub wakes it when the peer closes or sends anything, or when it has been idle too
+    long."""
 
     __slots__ = ("_pool", "_address", "_stream", "_deadline")
 
@@ -125,7 +134,7 @@ class _Parked:
         stream.watch.when_readable(self, deadline)
 
     def take(self) -> PeerStream | None:
-        """The stream, or None when it is stale."""
+        """Removes and returns the stream, or returns None if it is stale."""
         stream = self._stream
         if stream is None:
             return None
@@ -140,7 +149,8 @@ class _Parked:
         stream = self._stream
         if stream is None:
             return
-        # A wake-up may be false: the edge of an answer that was read before the hub told of it arrives after parking.
+        # A wake-up can be spurious: the edge of a response that was read before the hub reported it arrives after
+        # parking.
         if stream.is_silent():
             stream.watch.when_readable(self, self._deadline)
         else:

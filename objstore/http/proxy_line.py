@@ -1,6 +1,8 @@
-"""The PROXY protocol, version 1: the line in which a load balancer names the real client before anything else.
+"""Version 1 of the PROXY protocol, in which a load balancer names the real client in a connection's first line.
 
-`PROXY TCP4 <source> <destination> <source port> <destination port>` CRLF, at most 107 bytes, or `PROXY UNKNOWN…` CRLF.
+The line is `PROXY TCP4 <source> <destination> <source port> <destination port>` or `PROXY UNKNOWN…`. It ends in CRLF
+and has at most 107 bytes.
+
 Source: https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt, section 2.1.
 """
 
@@ -20,7 +22,8 @@ _FAMILIES = {b"TCP4": socket.AF_INET, b"TCP6": socket.AF_INET6}
 
 
 def client_address(line: bytes) -> tuple[str, str] | None:
-    """(address, port) of the client; None when the balancer does not know. Raises HeadError (400)."""
+    """Returns the client's address and port, or None if the load balancer does not know them. Raises HeadError
+    (400)."""
     if line.startswith(b"PROXY UNKNOWN") and line.endswith(b"\r\n"):
         return None
     found = _LINE.fullmatch(line)

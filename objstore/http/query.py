@@ -14,18 +14,18 @@ from objstore.http.request import Request
 
 
 def parameter(environ: Environ, name: str) -> str | None:
-    """The value that Request.query has for a name of ASCII letters and dashes. Most queries are not even parsed."""
+    """Returns the value in Request.query for a name of ASCII letters and dashes. Most queries need not be parsed."""
     raw = environ.get("QUERY_STRING", "")
     return Request(environ).query.get(name) if name in raw or "%" in raw else None
 
 
 def only(environ: Environ, names: Collection[str]) -> str:
-    """The query string with only these parameters, as the client wrote them."""
+    """Returns the query string with only these parameters, as the client wrote them."""
     return "&".join(part for part in _parts(environ) if _name(part) in names)
 
 
 def without(environ: Environ, names: Collection[str]) -> str:
-    """The query string without these parameters."""
+    """Returns the query string without these parameters."""
     return "&".join(part for part in _parts(environ) if _name(part) not in names)
 
 

@@ -1,4 +1,4 @@
-"""Reading one message body off a stream: the decoder says what is body, this says how it gets to the reader."""
+"""Reads one message body from a stream. A decoder identifies the body's bytes, and this module delivers them."""
 
 from __future__ import annotations
 
@@ -12,26 +12,28 @@ __all__ = ["BodyReader"]
 
 _RECEIVE_BYTES = 65536
 _LINE_BYTES = 256
-"""What is received at a time where a line of chunked framing is due between large chunks: whatever comes with it is
-copied, and the rest of the chunk can go straight to the reader."""
+"""The receive size when a chunk header is expected between large chunks. Bytes that arrive with the header must be
+copied, whereas the rest of the chunk can go directly to the reader."""
 _NO_PIECES: deque[bytes] = deque()
-"""Of all bodies of which nothing was set aside; nothing is ever put into it."""
+"""The queue that all readers share until they buffer something. It always stays empty."""
 
 
 class BodyReader:
-    """One body, once. Large raw parts are received straight into the reader's buffer.
+    """A reader for one body. Large unframed parts are received directly into the caller's buffer.
 
-    Raises FramingError (broken framing, or closed before the end), OSError, TimedOut.
-    received: bytes of body given out so far. rest: what came after the end of the body, once it is done.
+    Reads raise OSError, TimedOut, or FramingError for invalid framing or an early close.
+
+    received: The number of body bytes returned so far.
+    rest: The bytes that followed the body, once it is done.
     """
 
     __slots__ = ("_stream", "_decoder", "_pieces", "_start", "_held", "_receive_bytes", "received", "rest")
 
     def __init__(self, stream: BodyStream, decoder: BodyDecoder, first: bytes) -> None:
-        """first: bytes that were received with the head."""
+        """first holds the bytes that were received with the head."""
         self._stream = stream
         self._decoder = decoder
-        # A deque is made for a body that comes in pieces: most come whole, and a deque takes half a KiB.
+        # A deque takes half a KiB, so it is created only for a body that arrives in pieces. Most do not.
         self._pieces: deque[bytes] = _NO_PIECES
         self._start = 0
         is_done = decoder.is_done
@@ -42,18 +44,18 @@ class BodyReader:
 
     @property
     def is_done(self) -> bool:
-        """Whether everything has been given out."""
+        """Whether the whole body has been returned."""
         return self._decoder.is_done and not self._pieces
 
     @property
     def remaining(self) -> int | None:
-        """Bytes still to be given out; None when only the end will tell."""
+        """The number of bytes still to be returned, or None if the length is unknown."""
         if isinstance(self._decoder, LengthDecoder):
-            return self._decoder.raw + sum(map(len, self._pieces)) - self._start  # What is held is still part of raw.
+            return self._decoder.raw + sum(map(len, self._pieces)) - self._start  # raw includes the held bytes.
         return None
 
     def read(self, size: int, timeout_s: float) -> bytes:
-        """Exactly size bytes but at the end."""
+        """Returns exactly size bytes, or fewer at the end."""
         if self._held and (whole := self._short_body(size)):
             return whole
         piece = self.read_some(size, timeout_s) if size else b""
@@ -67,7 +69,7 @@ class BodyReader:
         return joined.getvalue()
 
     def read_some(self, size: int, timeout_s: float) -> bytes:
-        """What is there, at least a byte and at most size; b"" at the end."""
+        """Returns the available bytes, at least one and at most size, or b"" at the end."""
         if self._held and (whole := self._short_body(size)):
             return whole
         while not self._pieces:
@@ -85,7 +87,7 @@ class BodyReader:
         return self._take(size)
 
     def _short_body(self, size: int) -> bytes:
-        """All of a body of at most size bytes, if all of it came with the head; else nothing."""
+        """Returns the whole body if it arrived with the head and has at most size bytes, and otherwise b""."""
         held, decoder = self._held, self._decoder
         if type(decoder) is not LengthDecoder or len(held) != decoder.raw or len(held) > size:
             return b""
@@ -95,7 +97,7 @@ class BodyReader:
         return held
 
     def readinto(self, view: memoryview, timeout_s: float) -> int:
-        """What is there, at least a byte; 0 at the end."""
+        """Reads the available bytes and returns their number, which is 0 only at the end."""
         while not self._pieces:
             decoder = self._decoder
             if decoder.is_done:
@@ -113,7 +115,7 @@ class BodyReader:
         return len(piece)
 
     def readline(self, limit: int, timeout_s: float) -> bytes:
-        """Up to and with LF; what there is when limit or the end comes first."""
+        """Returns one line with its LF, or less if the limit or the end comes first."""
         line = bytearray()
         while len(line) < limit:
             if not self._pieces:
@@ -131,17 +133,17 @@ class BodyReader:
 
     @property
     def on_its_way(self) -> int:
-        """Bytes of a body of known length that have not been received; 0 when the length is not known."""
+        """The number of body bytes that have not been received, or 0 if the length is unknown."""
         decoder = self._decoder
         return max(0, decoder.raw - len(self._held)) if isinstance(decoder, LengthDecoder) else 0
 
     @property
     def raw(self) -> int:
-        """Body bytes that come next on the stream as they stand; 0 while pieces are buffered."""
+        """The number of unframed body bytes that are next on the stream. It is 0 while anything is buffered."""
         return 0 if self._pieces or self._held else self._decoder.raw
 
     def skip(self, count: int) -> None:
-        """count bytes of `raw` were taken off the stream as they stand."""
+        """Accounts for count bytes of `raw` that were taken directly from the stream."""
         decoder = self._decoder
         decoder.skip(count)
         self.received += count
@@ -178,7 +180,7 @@ class BodyReader:
             self._start = 0
             taken = piece[start:] if start else piece
         else:
-            # The piece stays whole: small reads do not copy what they leave.
+            # The piece is kept whole, so that small reads do not copy its remainder.
             self._start = start + size
             taken = piece[start : start + size]
         self.received += len(taken)

@@ -1,7 +1,7 @@
-"""A request as handlers see it: a view of the WSGI environ that parses nothing twice and nothing it is not asked for.
+"""The request that handlers see: a view of the WSGI environ that parses lazily and only once.
 
-WebOb's Request costs about 50 µs to make and use; this costs one. Filters off the fast path may wrap the same environ
-in WebOb where its parsers serve them.
+Creating and using WebOb's Request costs about 50 µs, and this one costs 1 µs. Filters off the fast path may wrap the
+same environ in WebOb if its parsers are useful to them.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Request:
 
     @property
     def path(self) -> str:
-        """Percent-decoded, a WSGI string."""
+        """The percent-decoded path, as a WSGI string."""
         path: str = self.environ["PATH_INFO"]
         return path
 
@@ -38,18 +38,21 @@ class Request:
 
     @property
     def query(self) -> Mapping[str, str]:
-        """Parameters as text (UTF-8, bad bytes surrogate-escaped); the last of a repeated name; blank values kept."""
+        """The parameters as text (UTF-8, invalid bytes surrogate-escaped).
+
+        A repeated name has its last value, and blank values are kept.
+        """
         if self._query is None:
             raw = self.environ.get("QUERY_STRING", "")
             self._query = dict(parse_qsl(raw, keep_blank_values=True, errors="surrogateescape")) if raw else {}
         return self._query
 
     def header(self, name: str, default: str | None = None) -> str | None:
-        """The value of a header, name in any case."""
+        """Returns the value of a header. The name may be in any case."""
         return self.environ.get(environ_key(name), default)
 
     def headers(self, prefix: str = "") -> Iterator[tuple[str, str]]:
-        """(lower-case name, value) of every header whose name starts with prefix (lower case)."""
+        """Yields the lower-case name and the value of every header that starts with a lower-case prefix."""
         key_prefix = environ_key(prefix) if prefix else "HTTP_"
         for key, value in self.environ.items():
             if key.startswith(key_prefix):
@@ -59,7 +62,7 @@ class Request:
 
     @property
     def content_length(self) -> int | None:
-        """Bytes of body, None when chunked or not said. Raises BadRequest when it is not a number."""
+        """The body's size in bytes, or None if it is chunked or not stated. Raises BadRequest if it is not a number."""
         text: str | None = self.environ.get("CONTENT_LENGTH")
         if not text:
             return None
@@ -72,12 +75,13 @@ class Request:
         return "chunked" in self.environ.get("HTTP_TRANSFER_ENCODING", "").lower()
 
     def has_body(self) -> bool:
-        """Whether a byte of body comes. Of one in chunks the first is waited for, and taken."""
+        """Returns whether the body has at least one byte. For a chunked body, this waits for that byte and consumes
+        it."""
         length = self.content_length
         return bool(self.body.read(1)) if length is None and self.is_chunked else bool(length)
 
     def timestamp(self) -> Timestamp:
-        """X-Timestamp between servers. Raises BadRequest when it is missing or no timestamp."""
+        """Returns the X-Timestamp of a request between servers. Raises BadRequest if it is missing or invalid."""
         text = self.header("x-timestamp")
         if text is None:
             raise BadRequest("Missing X-Timestamp header")

@@ -1,12 +1,15 @@
-"""What a server has done for its clients: requests, how long they took, bytes; and what its workers are busy with now.
+"""A server's request metrics: counts, latencies and bytes, and gauges of its workers' current load.
 
-All workers of a server write into memory that they share (runtime/shared_rows.py), so that whichever answers a scrape
-tells the sum, and a worker that is started again goes on where the one before ended. Every label has a fixed set of
-values, each combination a fixed place in a worker's row. A request is only noted at its end; every few seconds a worker
-counts those it has noted, and a scrape has the others' as of then.
+All workers of a server write to shared memory (runtime/shared_rows.py). Any worker can therefore report the totals to a
+scrape, and a restarted worker continues its predecessor's counts. Every label has a fixed set of values, and each
+combination has a fixed position in a worker's row.
 
-    of each method and API: requests by status | those by duration, its sum | those by time to first byte, its sum
-    of each API: bytes received, bytes sent     then: the moment of the gauges (monotonic), the gauges
+A request is only queued when it ends, and each worker counts its queue every few seconds. A scrape sees the other
+workers' numbers as of their last count. A row has this layout:
+
+    for each method and API:  requests by status | duration histogram, sum | time-to-first-byte histogram, sum
+    for each API:             bytes received, bytes sent
+    finally:                  the monotonic time of the gauges, the gauges
 """
 
 from __future__ import annotations
@@ -25,16 +28,17 @@ from objstore.runtime.exposition import Definition, Family
 from objstore.runtime.shared_rows import Row, SharedRows
 
 SWIFT, S3, OTHER, CLUSTER = "swift", "s3", "other", "cluster"
-"""Values of the label api. other: logins and what else is about no account. cluster: what servers ask one another."""
+"""The values of the label api. `other` covers logins and other requests without an account, and `cluster` covers
+requests between servers."""
 APIS = (SWIFT, S3, OTHER, CLUSTER)
 METHODS = (
     "GET", "HEAD", "PUT", "POST", "DELETE", "COPY", "OPTIONS",
     "REPLICATE", "SSYNC", "UPDATE", "BATCH", "COLLECT", "PROMISE", "SPREAD", "TIMES", OTHER,
 )  # fmt: skip
-"""The second line: of servers alone."""
+"""The values of the label method. Those from REPLICATE to TIMES occur only between servers."""
 STATUSES = (*map(str, KNOWN), OTHER)
 BOUNDS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
-"""From a small object in memory to a large one over a slow line."""
+"""The histogram bounds. They range from a small object in memory to a large one over a slow link."""
 
 _OF_REQUESTS = ("server", "api", "method")
 REQUESTS = Definition(
@@ -65,21 +69,21 @@ GAUGES = (
         "objstore_disk_jobs", "gauge", "Drive jobs that are running in a native thread or waiting for one.", ("server",)
     ),
 )
-"""What each worker says of itself every GAUGE_INTERVAL_S; a scrape has their sum."""
+"""The gauges that each worker updates every GAUGE_INTERVAL_S. A scrape reports their sums."""
 DEFINITIONS = (REQUESTS, DURATION, FIRST_BYTE, RECEIVED, SENT, WORKERS, *GAUGES)
 GAUGE_INTERVAL_S = 5.0
-_COUNTED_AT_ONCE = 200
-"""Takes less than a millisecond: others wait meanwhile."""
+_BATCH_SIZE = 200
+"""A batch of this size takes less than a millisecond, during which other green threads wait."""
 _GAUGE_AGE_S_MAX = 3 * GAUGE_INTERVAL_S
-"""Of a process that has not said anything for so long, the gauges are nobody's."""
+"""The gauges of a process are ignored if it has not updated them for this long."""
 
 _METHOD_INDEX: Mapping[str, int] = {method: index for index, method in enumerate(METHODS)}
 _API_INDEX: Mapping[str, int] = {api: index for index, api in enumerate(APIS)}
 _STATUS_INDEX: Mapping[str, int] = {status: index for index, status in enumerate(STATUSES)}
 _method = itemgetter(0)
-"""Of an Ended."""
+"""Returns the method of an ExchangeRecord."""
 _HISTOGRAM_WIDTH = len(BOUNDS_S) + 2
-"""A count for each bound, one for what is above all, and the sum."""
+"""A histogram has a count for each bound, a count for values above all bounds, and the sum."""
 _DURATION_AT = len(STATUSES)
 _FIRST_BYTE_AT = _DURATION_AT + _HISTOGRAM_WIDTH
 _PAIR_WIDTH = _FIRST_BYTE_AT + _HISTOGRAM_WIDTH
@@ -89,64 +93,74 @@ WIDTH = _GAUGES_AT + 1 + len(GAUGES)
 
 
 class RequestCounts:
-    """Of one process. server: proxy, account, container or object. rows: those of all its workers."""
+    """The request metrics of one process.
+
+    server: proxy, account, container or object.
+    rows: The shared rows of all the server's workers.
+    """
 
     def __init__(self, server: str, rows: SharedRows | None = None, now: Callable[[], float] = monotonic) -> None:
         self.server = server
         self._rows = rows or SharedRows(WIDTH)
-        self._mine = self._rows.take()
+        self._row = self._rows.take()
         self._now = now
-        self._noted: Mapping[str, list[Ended]] = {api: [] for api in APIS}
-        self.notes: Mapping[str, Note] = {api: noted.append for api, noted in self._noted.items()}
-        """By API: takes a request at its end. It is counted by the next count()."""
+        self._queued: Mapping[str, list[Ended]] = {api: [] for api in APIS}
+        self.notes: Mapping[str, Note] = {api: queued.append for api, queued in self._queued.items()}
+        """For each API, the Recorder that queues a finished request for the next count()."""
         self.note = self.notes[CLUSTER]
-        """For an http Server whose clients are all servers of the cluster."""
+        """The Recorder for an HTTP server whose clients are all servers of the cluster."""
 
     def observe(self, method: str, api: str, outcome: Outcome) -> None:
-        """A request is over."""
+        """Queues a finished request."""
         sizes = outcome.bytes_received, outcome.bytes_sent
         self.notes[api](
             (method, str(outcome.status), outcome.is_complete, *sizes, 0.0, outcome.first_byte_s, outcome.elapsed_s)
         )
 
     def count(self, pause: Callable[[], None] = lambda: None) -> None:
-        """Every GAUGE_INTERVAL_S, before a scrape, and at the end of the process. pause: called after some requests."""
-        for api, noted in self._noted.items():
-            while noted:
-                some = noted[:_COUNTED_AT_ONCE]
-                del noted[:_COUNTED_AT_ONCE]
-                some.sort(key=_method)
-                for method, of_method in groupby(some, _method):
+        """Counts the queued requests, and calls pause after each batch.
+
+        It runs every GAUGE_INTERVAL_S, before a scrape, and when the process ends.
+        """
+        for api, queued in self._queued.items():
+            while queued:
+                batch = queued[:_BATCH_SIZE]
+                del queued[:_BATCH_SIZE]
+                batch.sort(key=_method)
+                for method, of_method in groupby(batch, _method):
                     self._add(method if method in _METHOD_INDEX else OTHER, api, list(of_method))
                 pause()
 
-    def _add(self, method: str, api: str, some: Sequence[Ended]) -> None:
-        """Column by column: that costs a fraction of each request by itself."""
-        mine, pair = self._mine, (_METHOD_INDEX[method] * len(APIS) + _API_INDEX[api]) * _PAIR_WIDTH
-        _, statuses, are_complete, received, sent, began, first, ended = zip(*some, strict=True)
+    def _add(self, method: str, api: str, batch: Sequence[Ended]) -> None:
+        """Counts a batch column by column, which is much cheaper than counting each request separately."""
+        row, pair = self._row, (_METHOD_INDEX[method] * len(APIS) + _API_INDEX[api]) * _PAIR_WIDTH
+        _, statuses, are_complete, received, sent, began, first, ended = zip(*batch, strict=True)
         for (status, is_complete), count in Counter(zip(statuses, are_complete, strict=True)).items():
-            mine[pair + _status_index(status, is_complete)] += count
-        _add_to_histogram(mine, pair + _DURATION_AT, sorted(map(sub, ended, began)))
-        # Where nothing was sent, the end counts.
-        answered = (end if at is None else at for at, end in zip(first, ended, strict=True))
-        _add_to_histogram(mine, pair + _FIRST_BYTE_AT, sorted(map(sub, answered, began)))
-        mine[_BYTES_AT + 2 * _API_INDEX[api]] += sum(received)
-        mine[_BYTES_AT + 2 * _API_INDEX[api] + 1] += sum(sent)
+            row[pair + _status_index(status, is_complete)] += count
+        _add_to_histogram(row, pair + _DURATION_AT, sorted(map(sub, ended, began)))
+        # If nothing was sent, the end of the exchange is used.
+        first_bytes = (end if at is None else at for at, end in zip(first, ended, strict=True))
+        _add_to_histogram(row, pair + _FIRST_BYTE_AT, sorted(map(sub, first_bytes, began)))
+        row[_BYTES_AT + 2 * _API_INDEX[api]] += sum(received)
+        row[_BYTES_AT + 2 * _API_INDEX[api] + 1] += sum(sent)
 
     def gauge(self, values: Sequence[float]) -> None:
-        """What this process is busy with now, in the order of GAUGES."""
+        """Records this process's current gauge values, in the order of GAUGES."""
         for index, value in enumerate(values, _GAUGES_AT + 1):
-            self._mine[index] = value
-        self._mine[_GAUGES_AT] = self._now()
+            self._row[index] = value
+        self._row[_GAUGES_AT] = self._now()
 
     @property
     def began_s(self) -> float:
-        """When all that is counted was nothing, in seconds since 1970."""
+        """The time at which the counters were zero, in seconds since 1970."""
         return self._rows.began_s
 
     def totals(self, pause: Callable[[], None] = lambda: None) -> list[float]:
-        """Of all workers, methods and APIs together: requests, those answered 4xx, those answered 5xx, bytes received,
-        bytes sent, then requests by duration: up to each of BOUNDS_S, and above. pause: called for each method."""
+        """Returns the totals over all workers, methods and APIs, and calls pause for each method.
+
+        The list holds the requests, the 4xx responses, the 5xx responses, the bytes received and the bytes sent. The
+        duration histogram follows, with a count for each of BOUNDS_S and one for longer requests.
+        """
         self.count(pause)
         by_status, durations = [0.0] * len(STATUSES), [0.0] * (len(BOUNDS_S) + 1)
         for index in range(len(METHODS) * len(APIS)):
@@ -159,10 +173,11 @@ class RequestCounts:
         sizes = self._summed(_BYTES_AT, _GAUGES_AT)
         return [sum(by_status), *classes, sum(sizes[::2]), sum(sizes[1::2]), *durations]
 
-    # A scrape
+    # Scrapes
 
     def families(self, pause: Callable[[], None] = lambda: None) -> Iterator[Family]:
-        """Of all workers together. Combinations that have not occurred are left out. pause: called for each method."""
+        """Yields the metrics of all workers together, without unused label combinations. Calls pause for each
+        method."""
         self.count(pause)
         requests, durations, first_bytes = Family(REQUESTS), Family(DURATION), Family(FIRST_BYTE)
         for index, (method, api) in enumerate(product(METHODS, APIS)):
@@ -204,24 +219,24 @@ class RequestCounts:
 
 
 def _of_class(digit: str) -> list[int]:
-    """Places in STATUSES of those that begin so."""
+    """Returns the indexes in STATUSES of the codes that begin with this digit."""
     return [index for index, status in enumerate(STATUSES) if status.startswith(digit)]
 
 
 def _status_index(line: str, is_complete: bool) -> int:
-    """line: of the answer, without the version; "" when none was sent."""
+    """Returns the index in STATUSES for a status line without its version. The line is "" if none was sent."""
     status = line[:3] if is_complete else str(int(CLIENT_CLOSED_REQUEST))
     return _STATUS_INDEX.get(status, _STATUS_INDEX[OTHER])
 
 
-def _add_to_histogram(mine: Row, at: int, seconds: Sequence[float]) -> None:
-    """seconds: in order."""
+def _add_to_histogram(row: Row, at: int, seconds: Sequence[float]) -> None:
+    """Adds durations, which must be sorted, to the histogram at the given position."""
     below = 0
     for index, bound in enumerate((*BOUNDS_S, inf), at):
         place = bisect_right(seconds, bound, below)
-        mine[index] += place - below
+        row[index] += place - below
         below = place
-    mine[at + _HISTOGRAM_WIDTH - 1] += sum(seconds)
+    row[at + _HISTOGRAM_WIDTH - 1] += sum(seconds)
 
 
 _shared: dict[tuple[str, str], SharedRows] = {}
@@ -229,18 +244,18 @@ _of_this_process: RequestCounts | None = None
 
 
 def share(role: str, node: str) -> None:
-    """Have all workers of a server that are forked from now on count together, also with those that run already."""
+    """Creates a server's shared rows if necessary, so that workers forked from now on share them with running ones."""
     if (role, node) not in _shared:
         _shared[role, node] = SharedRows(WIDTH)
 
 
 def begin(role: str, node: str) -> RequestCounts:
-    """This process is a worker of that server: from now on, of_this_process() is where it counts."""
+    """Registers this process as a worker of a server, and returns the counts that of_this_process() will return."""
     global _of_this_process
     _of_this_process = RequestCounts(role.removesuffix("-server"), _shared.get((role, node)))
     return _of_this_process
 
 
 def of_this_process() -> RequestCounts | None:
-    """None: this is no worker of a server."""
+    """Returns this process's counts, or None if it is not a worker of a server."""
     return _of_this_process

@@ -1,13 +1,13 @@
-"""The last 24 hours of a server's requests, minute by minute, in a file of fixed size that outlives restarts.
+"""A server's request statistics for the last 24 hours, by minute, in a fixed-size file that survives restarts.
 
-Workers count anyway (request_counts.py, in memory that they share). Once a minute one of them adds what is new to the
-file: whoever comes first, for the file itself says up to where everything was counted. Nobody waits for it, and a
-request costs nothing more. After a loss of power, minutes may be missing.
+The workers already count requests in shared memory (request_counts.py). Once a minute, whichever worker comes first
+adds the new counts to the file, which records the totals at the last addition. No request waits for this or costs more
+because of it. Minutes may be missing after a power failure.
 
-All numbers are doubles, little-endian; NUMBERS stands for the fields of Minute:
+All numbers are little-endian doubles. NUMBERS stands for the fields of Minute:
 
     magic (16 bytes) | when the counters began | minute of the last addition | NUMBERS counted by then
-    1440 times:        minute since 1970       | NUMBERS of that minute              at the place minute % 1440
+    1440 times:        minute since 1970       | NUMBERS of that minute              at the index minute % 1440
 """
 
 from __future__ import annotations
@@ -33,8 +33,12 @@ _SIZE = _HEAD.size + MINUTES * _SLOT.size
 
 @dataclass(frozen=True, slots=True)
 class Minute:
-    """Or any other time. refused: answered 4xx. failed: 5xx. durations: how many took up to each of BOUNDS_S, and how
-    many longer than all."""
+    """The statistics of one minute, or of any other period.
+
+    refused: The number of 4xx responses.
+    failed: The number of 5xx responses.
+    durations: The number of requests in each bucket of BOUNDS_S, followed by the number above all bounds.
+    """
 
     requests: float = 0.0
     refused: float = 0.0
@@ -56,12 +60,14 @@ class Minute:
         return Minute.of([mine + its for mine, its in zip(self.numbers, other.numbers, strict=True)])
 
     def __sub__(self, other: Minute) -> Minute:
-        """What came since."""
+        """Returns the increase since earlier totals."""
         return Minute.of([max(0.0, mine - its) for mine, its in zip(self.numbers, other.numbers, strict=True)])
 
     def duration_s(self, part: float) -> float | None:
-        """How long requests took, of which a part took no longer: 0.5 is the median. Between two bounds it is a guess;
-        None: there were none."""
+        """Returns a quantile of the request duration, such as the median for 0.5, or None if there were no requests.
+
+        The value is interpolated between the histogram's bounds.
+        """
         counts = list(accumulate(self.durations))
         if not counts[-1]:
             return None
@@ -74,7 +80,8 @@ class Minute:
 
 
 class RequestHistory:
-    """What a worker writes. path: the same for all workers of the server. now: in seconds since 1970."""
+    """A worker's writer for the history file. All workers of a server share the path. now returns seconds since
+    1970."""
 
     def __init__(self, path: Path, counts: RequestCounts, now: Callable[[], float], fs: Fs | None = None) -> None:
         self._path = path
@@ -88,20 +95,23 @@ class RequestHistory:
         return int(self._now() // 60)
 
     def is_due(self) -> bool:
-        """Whether another minute has begun; said once."""
+        """Returns True once for each new minute."""
         before, self._seen = self._seen, self._minute
         return before != self._seen
 
     def add(self, totals: Sequence[float], *, is_end: bool = False) -> None:
-        """Add what the file has not got yet to the minute before this one; is_end: to this one, for no other addition
-        may follow. totals: of the counts. Raises OSError."""
+        """Adds the counts that the file does not have yet to the previous minute. Raises OSError.
+
+        totals: The result of RequestCounts.totals().
+        is_end: Add to the current minute instead, because no further addition may follow.
+        """
         total = Minute.of(totals)
         minute = self._minute
         self._fs.make_directories(str(self._path.parent))
         fd = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             if not self._fs.hold(fd):
-                return  # Another worker is at it: what is left is added next time.
+                return  # Another worker is writing. Any remainder is added next time.
             began_s, last, counted = _head(os.pread(fd, _HEAD.size, 0))
             if last is None:
                 os.ftruncate(fd, 0)
@@ -121,7 +131,7 @@ class RequestHistory:
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Some minutes together. minutes: of which there are numbers; in the others nothing ran, or they are to come."""
+    """The statistics of consecutive minutes. `minutes` counts those with data; the others are downtime or future."""
 
     began_s: int
     minutes: int
@@ -129,7 +139,10 @@ class Span:
 
 
 def read(path: Path, now_s: float, step: int = 1) -> list[Span]:
-    """The last 24 hours, the oldest first, so many minutes together. Empty without a file. Raises OSError."""
+    """Returns the last 24 hours, oldest first, in intervals of `step` minutes.
+
+    The result is empty if the file is missing or invalid. Raises OSError.
+    """
     try:
         data = path.read_bytes()
     except FileNotFoundError:
@@ -142,7 +155,7 @@ def read(path: Path, now_s: float, step: int = 1) -> list[Span]:
 
 
 def together(days: Iterable[Iterable[Span]], now_s: float, step: int) -> list[Span]:
-    """Days of several servers as one, so many minutes together. Empty when all are."""
+    """Merges the histories of several servers into intervals of `step` minutes. The result is empty if all are."""
     servers = [_by_start(day, step) for day in days]
     if not any(servers):
         return []
@@ -164,7 +177,7 @@ def _by_start(day: Iterable[Span], step: int) -> dict[int, Span]:
 
 
 def _starts(now_s: float, step: int) -> range:
-    """Of the last 24 hours, in minutes."""
+    """Returns the starts of the intervals in the last 24 hours, in minutes since 1970."""
     end = -(-int(now_s // 60) // step) * step
     return range(end - MINUTES, end, step)
 
@@ -175,7 +188,7 @@ def _span(by_minute: dict[int, Minute], start: int, step: int) -> Span:
 
 
 def _head(data: bytes) -> tuple[float, int | None, Minute]:
-    """(when the counters began, minute of the last addition, what was counted); None: it is no such file yet."""
+    """Returns when the counters began, the minute of the last addition (None for a new file), and the totals then."""
     if len(data) != _HEAD.size or not data.startswith(_MAGIC):
         return 0.0, None, Minute()
     _, began_s, last, *numbers = _HEAD.unpack(data)

@@ -1,6 +1,6 @@
-"""A response as handlers return it: status, headers, body; itself a WSGI application.
+"""The response that handlers return: a status, headers and a body. It is itself a WSGI application.
 
-Header names may be in any case here; they leave in title case. Content-Length is added from a bytes body.
+Header names may be in any case and are sent in title case. Content-Length is added for a body of bytes.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ XML = "application/xml; charset=utf-8"
 
 
 class Response:
-    """body: bytes, or an iterable that goes out as it is (a TransferBody by its own transfer()).
+    """A response. The body is bytes, or an iterable that is passed on unchanged, so a TransferBody sends itself.
 
-    A handler that answers HEAD gives an empty body and says Content-Length itself.
+    A handler of HEAD returns an empty body and sets Content-Length itself.
     """
 
     __slots__ = ("status", "headers", "body")
@@ -45,13 +45,13 @@ class Response:
 
 
 def plain(status: int, text: str = "", headers: Mapping[str, str] | None = None) -> Response:
-    """A short answer to a person: an error, or nothing at all with text/html as Swift has it."""
+    """Returns a response with a short text, usually an error. As in Swift, an empty one has the type text/html."""
     if text:
         return Response(status, {"content-type": TEXT, **(headers or {})}, text.encode("utf-8", "replace"))
     return Response(status, {"content-type": HTML, **(headers or {})})
 
 
-_ABOUT_THE_REQUEST = frozenset(
+_EXPLAINED_STATUSES = frozenset(
     {
         HTTPStatus.BAD_REQUEST,
         HTTPStatus.CONFLICT,
@@ -59,14 +59,17 @@ _ABOUT_THE_REQUEST = frozenset(
         HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
     }
 )
-"""Statuses whose explanation somebody has to read who wrote a name, a manifest or a range."""
+"""The statuses whose explanation the author of a name, a manifest or a range needs to read."""
 
 
 def page(status: int, explanation: str = "", headers: Mapping[str, str] | None = None) -> Response:
-    """An error of the type that Swift's clients know, HTML: a small page, or just the line that says what is wrong with
-    the request, as clients show it to people. The explanation is text and gets escaped here."""
+    """Returns an error in HTML, as Swift's clients expect. The explanation is plain text and is escaped here.
+
+    For a mistake in the request the body is only the explanation, because clients show it to people. Otherwise it is a
+    small page.
+    """
     title_text = escape(reason(status))
     body = f"<html><h1>{title_text}</h1><p>{escape(explanation or reason(status))}</p></html>"
-    if explanation and status in _ABOUT_THE_REQUEST:
+    if explanation and status in _EXPLAINED_STATUSES:
         body = escape(" ".join(explanation.split()), quote=False)
     return Response(status, {"content-type": HTML, **(headers or {})}, body.encode("utf-8", "replace"))

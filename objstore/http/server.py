@@ -1,8 +1,8 @@
-"""The HTTP/1.1 server: accepts on a listening socket and lends green threads to the connections that have work.
+"""The HTTP/1.1 server, which accepts connections and assigns green threads to those that have work.
 
-One per listening socket and process; any number of processes may serve the same socket (prefork). It takes one
-connection per turn of the hub, so that processes share them. At max_connections the one that has waited longest for a
-head makes room; when all are busy, accepting pauses.
+There is one server per listening socket and process, and any number of preforked processes may serve the same socket. A
+server accepts one connection per iteration of the hub, so that the processes share the load. At max_connections it
+evicts the connection that has waited longest for a head. If all connections are busy, it pauses accepting.
 """
 
 from __future__ import annotations
@@ -30,14 +30,18 @@ __all__ = ["Server", "ServerLimits"]
 
 _FIRST_REQUEST_S = 0.5
 _ACCEPT_PAUSE_S = 0.25
-_CROWD = 1000
-"""Connections at once that leave behind enough freed memory to give back."""
-_AFTER_CROWD_S = 1.0
+_PEAK_CONNECTIONS = 1000
+"""After a peak of this many connections, enough memory is freed to be worth returning to the system."""
+_AFTER_PEAK_S = 1.0
 _WORKERS_KEPT = 64
 
 
 class Server:
-    """parked: connections that wait for a head, longest first. environ: what every request's starts from."""
+    """The server for one listening socket.
+
+    parked: The connections that are waiting for a head, longest wait first.
+    environ: The entries that every request's environ starts with.
+    """
 
     def __init__(
         self,
@@ -52,10 +56,15 @@ class Server:
         admits: Callable[[str], bool] | None = None,
         note: Note | None = None,
     ) -> None:
-        """sock: bound and listening; it stays the caller's to close. tls: see http.tls.server_context.
-        requires_proxy_line: every connection begins with a PROXY line (http/proxy_line.py). admits(address): whether
-        a peer may connect; None: all may. note: takes what there is to count of every exchange. gateways: the peers
-        that may name the client; None: no forwarding header counts."""
+        """Prepares the server. It accepts no connection before serve() is called.
+
+        sock: A bound, listening socket. The caller remains responsible for closing it.
+        tls: The result of server_context(), or None for plain HTTP.
+        requires_proxy_line: Whether every connection must begin with a PROXY line (http/protocol/proxy_line.py).
+        gateways: The peers that may name the client. If it is None, forwarding headers are ignored.
+        admits: Returns whether a peer with this address may connect. If it is None, all may.
+        note: Receives the statistics of every exchange.
+        """
         self.app = app
         self.limits = limits or ServerLimits()
         self.logger = logger
@@ -70,7 +79,7 @@ class Server:
         self._requires_proxy_line = requires_proxy_line
         self._admits = admits
         self._connections: set[ServerConnection] = set()
-        self._crowd = 0
+        self._peak = 0
         self._workers: list[Any] = []
         self._stop_accepting: Callable[[], None] | None = None
         self._done = green.Future()
@@ -80,7 +89,7 @@ class Server:
         return len(self._connections)
 
     def serve(self) -> None:
-        """Until drain() is over."""
+        """Serves connections until drain() has finished."""
         self._listener.setblocking(False)
         self._resume()
         try:
@@ -90,7 +99,8 @@ class Server:
             self._listener.detach()
 
     def drain(self, grace_s: float) -> None:
-        """Accept no more, let running exchanges end for at most grace_s, then cut them. serve() returns after that."""
+        """Stops accepting, gives running exchanges grace_s to finish, and then aborts them. serve() returns
+        afterwards."""
         if self.is_draining:
             return
         self.is_draining = True
@@ -99,9 +109,9 @@ class Server:
             if connection.is_between_requests:
                 connection.evict()
         if self._connections:
-            # What was accepted a moment ago has a request on the way: refusing it would drop it.
+            # A newly accepted connection has a request in flight, which closing it now would drop.
             green.call_after(min(_FIRST_REQUEST_S, grace_s), self._evict_parked)
-            green.call_after(grace_s, self._cut)
+            green.call_after(grace_s, self._abort_all)
         else:
             self._end()
 
@@ -109,7 +119,7 @@ class Server:
         for connection in list(self.parked):
             connection.evict()
 
-    def _cut(self) -> None:
+    def _abort_all(self) -> None:
         for connection in list(self._connections):
             connection.abort()
         self._end()
@@ -130,7 +140,7 @@ class Server:
             self._stop_accepting = None
 
     def _accept(self) -> None:
-        if len(self._connections) >= self.limits.max_connections and not self._make_room():
+        if len(self._connections) >= self.limits.max_connections and not self._evict_oldest():
             return
         try:
             fd, address = self._listener._accept()  # type: ignore[attr-defined]  # Not in typeshed; accept() is built on it.
@@ -138,7 +148,7 @@ class Server:
             return
         except OSError as error:
             self.logger.error("cannot accept: %s; trying again in %g s", error.strerror, _ACCEPT_PAUSE_S)
-            self._make_room()
+            self._evict_oldest()
             self._pause()
             green.call_after(_ACCEPT_PAUSE_S, self._resume)
             return
@@ -153,7 +163,7 @@ class Server:
             connected.close()
             return
         self._connections.add(connection)
-        self._crowd = max(self._crowd, len(self._connections))
+        self._peak = max(self._peak, len(self._connections))
         connection.park()
 
     def _connection(self, connected: _socket.socket, address: Any) -> ServerConnection:
@@ -162,7 +172,7 @@ class Server:
         stream = plain if self._tls is None else TlsStream(plain, self._tls)
         return ServerConnection(self, stream, client, plain if self._requires_proxy_line else None)
 
-    def _make_room(self) -> bool:
+    def _evict_oldest(self) -> bool:
         for connection in self.parked:
             connection.evict()
             return True
@@ -170,11 +180,11 @@ class Server:
         return False
 
     def closed(self, connection: ServerConnection) -> None:
-        """A connection is gone."""
+        """Forgets a connection that has been closed."""
         self._connections.discard(connection)
-        if self._crowd >= _CROWD and len(self._connections) < self._crowd // 8:
-            self._crowd = 0
-            green.call_after(_AFTER_CROWD_S, self._release)
+        if self._peak >= _PEAK_CONNECTIONS and len(self._connections) < self._peak // 8:
+            self._peak = 0
+            green.call_after(_AFTER_PEAK_S, self._release)
         if self.is_draining:
             if not self._connections:
                 self._end()
@@ -184,7 +194,7 @@ class Server:
     # Workers
 
     def work_on(self, connection: ServerConnection) -> None:
-        """Run a connection in a green thread. Called from the hub."""
+        """Runs a connection in a green thread. The hub calls this."""
         if self._workers:
             self._workers.pop().switch(connection)
         else:
@@ -195,7 +205,7 @@ class Server:
         while True:
             try:
                 connection.run()
-            except Exception:  # The boundary of a connection: its green thread serves the next one.
+            except Exception:  # This is the boundary of a connection. Its green thread goes on to serve the next one.
                 self.logger.exception("a connection failed")
             if len(self._workers) >= _WORKERS_KEPT or self.is_draining:
                 return
@@ -205,8 +215,11 @@ class Server:
                 return
 
     def _release(self) -> None:
-        """Give back what a crowd needed: green threads, tables that never shrink, and the memory it leaves with the C
-        library. In the hub. One object that was made in its midst and stays keeps a megabyte of it."""
+        """Frees what a peak of connections left behind: green threads, hash tables, and the C library's free memory.
+
+        It runs in the hub. The tables are rebuilt because they never shrink, and because one surviving object from the
+        peak can pin a megabyte.
+        """
         while self._workers:
             self._workers.pop().switch(None)
         self._connections = set(self._connections)
@@ -216,7 +229,7 @@ class Server:
 
 
 def _shared_environ(address: Any, scheme: str) -> Environ:
-    """The part of an environ that all requests of a server share. address: where it listens."""
+    """Returns the environ entries that all requests of a server share. address is the listening address."""
     is_inet = isinstance(address, tuple)
     return {
         "SCRIPT_NAME": "",

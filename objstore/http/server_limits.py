@@ -10,13 +10,16 @@ from objstore.http.head import HeadLimits
 
 @dataclass(frozen=True, slots=True)
 class ServerLimits:
-    """Bounds of what clients may cost. Times in seconds.
+    """The limits of one server. Times are in seconds.
 
-    head_timeout_s: from the first byte of a head (or the connection) to its last. keepalive_timeout_s: idle between
-    requests. client_timeout_s: every wait for a byte of body, either way. body_bytes_per_s:
-    the least rate of a request body (http/pace.py); 0: none. discard_bytes: how much of an unread request
-    body is read away to keep the connection. linger_s: reading after the last answer so that it arrives,
-    until the client is silent for so long; linger_most_s: in all.
+    head_timeout_s: From the first byte of a head, or from the start of the connection, to its last byte.
+    keepalive_timeout_s: The longest idle time between requests.
+    client_timeout_s: The longest wait to receive or send a byte of a body.
+    body_bytes_per_s: The minimum rate of a request body (http/server/minimum_rate.py), or 0 for none.
+    discard_bytes: The most bytes of an unread request body that are discarded to keep the connection.
+    linger_s: After its last response, the server keeps reading until the client sends nothing for this long, so that
+    the response is not lost to a reset.
+    linger_most_s: The limit for the whole of that lingering close.
     """
 
     head: HeadLimits = field(default_factory=HeadLimits)

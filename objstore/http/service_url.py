@@ -1,4 +1,4 @@
-"""URLs of services outside of the cluster: taken apart strictly, so that what is asked is what was meant."""
+"""Strict parsing of the URLs of services outside the cluster, so that a request goes exactly where it was meant to."""
 
 from __future__ import annotations
 
@@ -18,8 +18,12 @@ _IPV6 = re.compile(r"[0-9A-Fa-f:.]+")
 
 @dataclass(frozen=True, slots=True)
 class ServiceUrl:
-    """scheme: http or https. host: a name or an IP address without brackets. target: path and query, percent-encoded,
-    as they stand in a request line."""
+    """A parsed URL.
+
+    scheme: http or https.
+    host: A name, or an IP address without brackets.
+    target: The percent-encoded path and query, as in a request line.
+    """
 
     scheme: str
     host: str
@@ -28,14 +32,14 @@ class ServiceUrl:
 
     @property
     def authority(self) -> str:
-        """The value of the Host header: with a port where it is not the scheme's default."""
+        """The value of the Host header. It includes the port unless that is the scheme's default."""
         if self.port != _PORTS[self.scheme]:
             return shown((self.host, self.port))
         return f"[{self.host}]" if ":" in self.host else self.host
 
     @property
     def loggable(self) -> str:
-        """Without the query, which may hold a signature."""
+        """The URL without its query, which may contain a signature."""
         return f"{self.scheme}://{self.authority}{self.target.partition('?')[0]}"
 
     def __str__(self) -> str:
@@ -43,9 +47,9 @@ class ServiceUrl:
 
 
 def parse_url(url: str) -> ServiceUrl:
-    """Raises ValueError, which quotes nothing of the URL: who has one knows where it stands, and it may hold secrets.
+    """Parses a URL. Raises ValueError, which never quotes the URL because it may contain secrets.
 
-    A user or password in it is refused (it would end up in logs), as is a fragment, which no server would ever see.
+    A user name or password is refused because it would end up in logs, and a fragment because no server would see it.
     """
     if _TARGET.fullmatch(url) is None:
         raise ValueError("the URL contains a space or a non-ASCII character; percent-encode it")

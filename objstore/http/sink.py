@@ -1,7 +1,7 @@
-"""The server's side of a client's socket as response bodies see it (http.body.Sink): counted and bounded.
+"""The BodySink (http/body.py) for a client's socket, which counts and limits the bytes of a response body.
 
-The response head is held back until the first bytes of body, so that both leave in one send. No body may send more than
-its Content-Length, and what is sent short of it is known at the end.
+The response head is held back until the first bytes of the body, so that both leave in one send. A body cannot exceed
+its Content-Length, and a shortfall is known at the end.
 """
 
 from __future__ import annotations
@@ -16,11 +16,16 @@ Data = bytes | bytearray | memoryview
 
 
 class BodyTooLong(Exception):
-    """An application gave more bytes than the Content-Length it had announced."""
+    """An application produced more bytes than its Content-Length."""
 
 
 class ClientSink:
-    """head_sent_at: monotonic seconds, None until the head is out. sent: bytes of body. left: bytes still allowed."""
+    """The sink for one response.
+
+    head_sent_at: The monotonic time at which the head was sent, or None before that.
+    sent: The number of body bytes sent.
+    left: The number of bytes that Content-Length still allows.
+    """
 
     __slots__ = ("head_sent_at", "sent", "left", "is_broken", "has_begun", "_head", "_stream", "_timeout_s")
 
@@ -35,7 +40,7 @@ class ClientSink:
         self._timeout_s = timeout_s
 
     def begin(self, head: bytes, content_length: int | None) -> None:
-        """The head goes out with the first bytes, or at flush()."""
+        """Queues the head, which is sent with the first bytes of the body or by flush()."""
         self.has_begun = True
         self._head = head
         self.left = content_length
@@ -47,7 +52,7 @@ class ClientSink:
         self.sent += size
 
     def send_framed(self, data: bytes, size: int) -> None:
-        """A chunk with its framing; size bytes of it are body."""
+        """Sends a chunk with its framing. size is the number of body bytes in it."""
         self._raw_send(data)
         self.sent += size
 
@@ -70,7 +75,7 @@ class ClientSink:
         self.sent += count
 
     def flush(self) -> None:
-        """Send the head if no body has taken it along."""
+        """Sends the head if it has not been sent with a body."""
         if self._head:
             self._raw_send(b"")
 

@@ -1,4 +1,4 @@
-"""Status codes. Everything above uses HTTPStatus or the four named here, never bare numbers."""
+"""HTTP status codes and reason phrases. Other code uses HTTPStatus or the four constants here instead of numbers."""
 
 from __future__ import annotations
 
@@ -16,8 +16,10 @@ __all__ = [
 
 
 class HTTPStatus:
-    """The codes in use, by the names of the standard library's enum, as plain numbers: a member of an enum costs a
-    call at every mention, a dozen for each request."""
+    """The codes in use, named as in the standard library's enum.
+
+    They are plain numbers, because each access to an enum member costs a call and a request makes a dozen of them.
+    """
 
     CONTINUE = 100
     SWITCHING_PROTOCOLS = 101
@@ -60,19 +62,19 @@ class HTTPStatus:
 
 
 BLACKLISTED = 497
-"""The account is refused by its rate limit (proxy)."""
+"""The proxy's rate limiter blocks this account entirely."""
 
 RATE_LIMITED = 498
-"""The account or container is over its rate (proxy)."""
+"""The account or container has exceeded its rate limit at the proxy."""
 
 CLIENT_CLOSED_REQUEST = 499
-"""The client went away before its request was whole."""
+"""The client disconnected before its request was complete."""
 
 TOO_MANY_BACKEND_REQUESTS = 529
-"""The device is over its rate (backend)."""
+"""The drive has exceeded its rate limit at a storage server."""
 
-# Written out: the standard library's phrases change with the version of Python (413, 414, 416 and 422 did in 3.13), and
-# recorded clients and servers expect these.
+# The phrases are spelled out because those of the standard library change between Python versions (413, 414, 416 and
+# 422 did in 3.13), and the recorded clients and servers expect these.
 _REASONS = {
     100: "Continue",
     101: "Switching Protocols",
@@ -142,17 +144,17 @@ _REASONS = {
     529: "Too Many Backend Requests",
 }
 KNOWN = tuple(_REASONS)
-"""Every code that has a name."""
+"""Every code that has a reason phrase."""
 _LINES = {code: f"{code} {reason}" for code, reason in _REASONS.items()}
 
 
 def reason(code: int) -> str:
-    """'Not Found'."""
+    """Returns the reason phrase, such as 'Not Found'."""
     return _REASONS.get(code) or "Unknown"
 
 
 def status_line(code: int) -> str:
-    """'404 Not Found': what WSGI's start_response takes."""
+    """Returns the status for WSGI's start_response, such as '404 Not Found'."""
     return _LINES.get(code) or f"{code} Unknown"
 
 

@@ -1,8 +1,8 @@
-"""A connected socket as the server and the client use it: try first, wait (green) only for what would block.
+"""A connected socket for the server and the client. Each call tries first, and waits only if it would block.
 
-Sockets are of the C class `_socket.socket`: the standard library's class may have been made green for others
-(green.patch_sockets) and would wait by its own, dearer means. Errors are OSError (the peer is gone) and TimedOut.
-timeout_s bounds every single wait for progress; it is looked at only when something has to be waited for.
+The sockets are instances of the C class `_socket.socket`. The standard library's class may have been patched for other
+libraries (green.patch_sockets), and would then wait in its own, more expensive way. Methods raise OSError if the peer
+is gone, or TimedOut. timeout_s limits each single wait for progress and is used only if a wait is needed.
 """
 
 from __future__ import annotations
@@ -21,30 +21,30 @@ __all__ = ["BodyStream", "PeerStream", "PlainStream", "Stream", "prepare"]
 
 _NO_LINGER = struct.pack("ii", 1, 0)
 MORE = _socket.MSG_MORE
-"""The next send follows at once: the kernel may put both in one packet."""
+"""The flag for a send that another follows at once, so that the kernel can put both into one packet."""
 
 _SENDFILE_BYTES = 1 << 20
-"""At most so much per call: a green thread that sends a large cached file lets others run in between."""
+"""The most bytes per sendfile call, so that a green thread with a large cached file lets others run in between."""
 
 _BULK_BYTES = 1 << 18
-"""From this much that is wanted on, a reader is not woken for every packet, but when _BULK_BYTES are there ..."""
+"""A reader that wants at least this many bytes is woken when this many have arrived, and not for every packet."""
 _BULK_WAIT_S = 0.2
-"""... or this time has passed."""
+"""The longest time that such a reader waits for _BULK_BYTES."""
 
 
 class Stream(Protocol):
-    """What TLS and plain connections have in common."""
+    """The interface that TLS and plain connections share."""
 
     fd: int
     watch: Watch
 
     def try_recv(self, size: int) -> bytes | None:
-        """What is there, b"" when the peer has closed, None when nothing is there."""
+        """Returns the available bytes, b"" if the peer has closed, or None if nothing is available."""
 
     def try_recv_into(self, view: memoryview) -> int | None: ...
 
     def try_send(self, data: bytes | bytearray | memoryview, flags: int = 0) -> int:
-        """How many bytes were taken; 0 when the kernel's buffer is full."""
+        """Returns how many bytes the kernel accepted, which is 0 if its buffer is full."""
 
     def wait_readable(self, deadline: float) -> None: ...
 
@@ -55,37 +55,39 @@ class Stream(Protocol):
     def recv_into(self, view: memoryview, timeout_s: float) -> int: ...
 
     def send(self, data: bytes | bytearray | memoryview, timeout_s: float, flags: int = 0) -> None:
-        """All of it."""
+        """Sends all of the data."""
 
     def sendfile(self, fd: int, offset: int, count: int, timeout_s: float) -> None:
-        """count bytes of a file. Raises EOFError when it is shorter."""
+        """Sends count bytes of a file. Raises EOFError if the file is shorter."""
 
     def send_pipe(self, pipe_fd: int, count: int, timeout_s: float) -> None:
-        """count bytes that stand in a pipe."""
+        """Sends count bytes that are already in a pipe."""
 
     def shut_down_writing(self) -> None: ...
 
     def shut_down(self) -> None:
-        """Make every wait and every call on it fail from now on."""
+        """Makes every current and future wait or call on the stream fail."""
 
     def close(self) -> None: ...
 
 
 class PeerStream(Stream, Protocol):
-    """What the pooled client needs of its side of a connection, beyond what the server does."""
+    """A Stream with the additional methods that the pooled client needs."""
 
     def abort(self) -> None:
-        """close(), and what the kernel has not delivered yet is dropped, not delivered later."""
+        """Closes the stream and discards the data that the kernel has not delivered yet."""
 
     def try_send_pieces(self, pieces: Sequence[bytes | memoryview]) -> int: ...
 
     def is_silent(self) -> bool:
-        """Whether the peer has neither closed nor said anything. One that has is of no more use: what it said may be
-        lost by asking."""
+        """Returns whether the peer has neither closed nor sent anything.
+
+        Otherwise the stream must be discarded, because this check may have consumed data.
+        """
 
 
 class BodyStream(Protocol):
-    """What reading a request body needs of a Stream, or of one with a pace (http/pace.py)."""
+    """The part of a Stream that reading a request body needs. Wrappers such as MinimumRateBody implement it too."""
 
     def recv(self, size: int, timeout_s: float) -> bytes: ...
 
@@ -98,13 +100,13 @@ class PlainStream:
     __slots__ = ("fd", "watch", "_socket")
 
     def __init__(self, connected: _socket.socket) -> None:
-        """connected: non-blocking; this stream owns it from here on."""
+        """Takes ownership of a connected, non-blocking socket."""
         self._socket = connected
         self.fd = connected.fileno()
         self.watch = Watch(self.fd)
 
     def error_code(self) -> int:
-        """The errno of what has happened to the socket meanwhile; 0 for nothing."""
+        """Returns the socket's pending errno, or 0 if there is none."""
         return int(self._socket.getsockopt(_socket.SOL_SOCKET, _socket.SO_ERROR))
 
     def try_recv(self, size: int) -> bytes | None:
@@ -120,7 +122,7 @@ class PlainStream:
             return None
 
     def peek(self, size: int = 1) -> bytes | None:
-        """As try_recv, but the bytes stay."""
+        """Works like try_recv(), but does not consume the bytes."""
         try:
             return self._socket.recv(size, _socket.MSG_PEEK)
         except (BlockingIOError, InterruptedError):
@@ -139,7 +141,7 @@ class PlainStream:
             return 0
 
     def try_send_pieces(self, pieces: Sequence[bytes | memoryview]) -> int:
-        """As try_send, of several pieces in one call: a chunk's head and end do not leave in packets of their own."""
+        """Works like try_send() on several pieces in one call, so that chunk framing needs no packets of its own."""
         try:
             return self._socket.sendmsg(pieces)
         except (BlockingIOError, InterruptedError):
@@ -168,10 +170,10 @@ class PlainStream:
         return count
 
     def _recv_bulk_into(self, view: memoryview) -> int | None:
-        """What is there once it is much, or after a moment; None when nothing has come.
+        """Reads once _BULK_BYTES have arrived or _BULK_WAIT_S has passed. Returns None if nothing has arrived.
 
-        Every waking of a reader costs the sender an interrupt and us a turn of the hub: a fast sender's bytes are
-        taken in large pieces. The low-water mark never outlives this call.
+        Every wake-up of a reader costs the sender an interrupt and this process an iteration of the hub, so a fast
+        sender's bytes are read in large pieces. The low-water mark is always reset before this method returns.
         """
         low_water_mark = self._socket.setsockopt
         low_water_mark(_socket.SOL_SOCKET, _socket.SO_RCVLOWAT, _BULK_BYTES)
@@ -228,12 +230,12 @@ class PlainStream:
         try:
             self._socket.setsockopt(_socket.SOL_SOCKET, _socket.SO_LINGER, _NO_LINGER)
         except OSError:
-            pass  # It is closed, or was never connected.
+            pass  # The socket is closed or was never connected.
         self.close()
 
 
 def prepare(connected: _socket.socket) -> None:
-    """Make a TCP (or Unix) socket as streams want it: non-blocking, answers leaving at once."""
+    """Configures a TCP or Unix socket for use as a stream: non-blocking, and without Nagle's delay."""
     connected.setblocking(False)
     if connected.family in (_socket.AF_INET, _socket.AF_INET6):
         connected.setsockopt(_socket.IPPROTO_TCP, _socket.TCP_NODELAY, 1)

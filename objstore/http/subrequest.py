@@ -1,8 +1,8 @@
-"""Requests that a filter makes of the pipeline below it, in this process: no socket, no second parse.
+"""Subrequests, which a filter sends to the rest of its pipeline in the same process, without a socket or parsing.
 
-A child environ carries the services of its parent (cache, info, authorization, transaction id) and none of the
-client's headers but those that say who asks; a filter adds what it needs. Whoever makes one names itself in `source`,
-so that the access log tells it from a client's request.
+A child environ inherits its parent's services (cache, info, authorization and transaction id). It inherits only a few
+headers, mainly those that identify the client, and the filter adds what it needs. The filter names itself in `source`,
+so that the access log can distinguish a subrequest from a client's request.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _INHERITED_HEADERS = frozenset(
 
 
 class BytesInput:
-    """wsgi.input over bytes that are already here."""
+    """A wsgi.input for bytes that are already in memory."""
 
     __slots__ = ("_data", "_position")
 
@@ -83,14 +83,14 @@ class BytesInput:
         raise AssertionError("a body in memory has one sequence")
 
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
-        """Nobody waits for a 100 Continue."""
+        """Does nothing, because no client is waiting for 100 Continue."""
 
 
 class IteratorInput:
-    """wsgi.input over pieces that somebody else produces; nothing is held but the rest of one piece.
+    """A wsgi.input for pieces from an iterator. It buffers only the remainder of one piece.
 
-    It is never shortened silently: whatever the iterator raises comes out of read(), and an end before length_bytes
-    (where that is known) raises ClientDisconnected.
+    The body is never truncated silently. An exception from the iterator propagates from read(), and an end before
+    length_bytes, if that is known, raises ClientDisconnected.
     """
 
     __slots__ = ("_pieces", "_rest", "_missing")
@@ -101,7 +101,7 @@ class IteratorInput:
         self._missing = length_bytes
 
     def read(self, size: int = -1) -> bytes:
-        """Exactly size bytes but at the end."""
+        """Returns exactly size bytes, or fewer at the end."""
         found: list[bytes] = []
         missing = size
         while missing and self._fill():
@@ -121,7 +121,7 @@ class IteratorInput:
         raise AssertionError("an internal body has one sequence")
 
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
-        """Nobody waits for a 100 Continue."""
+        """Does nothing, because no client is waiting for 100 Continue."""
 
     def _fill(self) -> bool:
         while not self._rest:
@@ -150,11 +150,13 @@ def child_environ(
     body: bytes | None = None,
     authorized: bool = False,
 ) -> Environ:
-    """The environ of a request made on behalf of `parent`.
+    """Returns the environ for a subrequest on behalf of `parent`.
 
-    path: a WSGI string, decoded. headers: names in any case. authorized: skip authorization; the caller has seen to it.
+    path: A percent-decoded WSGI string.
+    headers: The names may be in any case.
+    authorized: Skip authorization, because the caller has already performed it.
     """
-    parent.setdefault(keys.FINISH, [])  # So that both have one list, and the server sees it.
+    parent.setdefault(keys.FINISH, [])  # Parent and child must share this list with the server.
     environ = parent.copy()
     for key in filter(_is_not_inherited, parent):
         del environ[key]
@@ -179,7 +181,10 @@ def _is_not_inherited(key: str) -> bool:
 
 
 class SubResponse:
-    """The answer to a subrequest. headers: lower-case names. Read it, iterate it, or hand `body` on; close() always."""
+    """The response to a subrequest, with lower-case header names.
+
+    The caller reads it, iterates over its body or passes `body` on, and must always close it.
+    """
 
     __slots__ = ("status", "status_line", "header_list", "body")
 
@@ -198,7 +203,7 @@ class SubResponse:
         return 200 <= self.status < 300
 
     def read(self, limit_bytes: int) -> bytes:
-        """The whole body. Raises BodyTooLarge past limit_bytes."""
+        """Reads the whole body and closes the response. Raises BodyTooLarge above limit_bytes."""
         pieces: list[bytes] = []
         size = 0
         try:
@@ -212,7 +217,7 @@ class SubResponse:
         return b"".join(pieces)
 
     def transfer(self, sink: Sink) -> None:
-        """Send the body on: by itself where it can do that."""
+        """Sends the body to a sink, by the body's own transfer() if it has one."""
         transfer = getattr(self.body, "transfer", None)
         if transfer is not None:
             transfer(sink)
@@ -221,7 +226,7 @@ class SubResponse:
             sink.send(piece)
 
     def discard(self, limit_bytes: int = 65536) -> None:
-        """Read a short body to its end, so that connections below can be reused; drop a long one."""
+        """Reads a short body to its end, so that the underlying connections can be reused. A long body is dropped."""
         with suppress(BodyTooLarge):
             self.read(limit_bytes)
 
@@ -232,7 +237,7 @@ class SubResponse:
 
 
 class _Resumed:
-    """A body whose first piece had to be pulled before its head was known."""
+    """A body whose first piece had to be read to obtain the response's head."""
 
     __slots__ = ("_first", "_rest", "_body")
 
@@ -253,7 +258,7 @@ class _Resumed:
 
 
 def call(app: WSGIApp, environ: Environ) -> SubResponse:
-    """Run a request through `app`. Raises what it raises."""
+    """Runs a request through `app` and returns the response. The application's exceptions propagate."""
     head: list[Any] = []
 
     def start_response(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> None:

@@ -1,8 +1,8 @@
-"""TIMES by lines (http/lines.py): one lasting connection for each server that is asked, and all reads share it.
+"""TIMES requests over the line protocol (http/protocol/lines.py). All reads share one connection to each server.
 
-Where there is none yet, or the server does not know how, the question goes by HTTP. So it does once more when the
-connection breaks before the answer. A server that leaves somebody without an answer is asked nothing more on that
-connection: after a cut network is whole again the kernel would go on trying for minutes.
+A request uses HTTP if that connection does not exist yet or the server lacks the protocol. It is also repeated over
+HTTP if the connection breaks before the response. After a server has left a request without a response, the connection
+gets no further requests, because after a network partition the kernel's retransmissions could stall it for minutes.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from objstore.runtime.watch import Signal, wait_any_readable
 from objstore.wire.times import PROTOCOL, TIMES, parse_answer, question_line
 
 IDLE_S = 20.0
-"""Less than the servers' keep-alive timeout."""
+"""The idle timeout of a connection, which is shorter than the servers' keep-alive timeout."""
 RETRY_S = 600.0
-"""How long a server that does not know the protocol is not asked for it."""
+"""The delay before another upgrade attempt to a server that lacks the protocol."""
 AGAIN_S = 1.0
-"""The same for one that could not be reached."""
-_SILENT_S = 0.1
-"""Who is given up after less has done nothing wrong."""
+"""The delay before another upgrade attempt to a server that was unreachable."""
+_UNRESPONSIVE_S = 0.1
+"""A request that is abandoned sooner than this does not count against its connection."""
 _RECEIVE_BYTES = 65536
 
 
 class TimesLines:
-    """The connections of a pool."""
+    """The shared connections of one pool."""
 
     def __init__(self, connect: Callable[[str, int, float], Connection]) -> None:
         self._connect = connect
@@ -42,7 +42,10 @@ class TimesLines:
         self._not_before_s: dict[Address, float] = {}
 
     def call(self, address: Address, timeout_s: float) -> TimesCall | None:
-        """For one question; None where it is to go by HTTP. timeout_s: for a new connection, which is made beside."""
+        """Returns a call for one request, or None if the request must use HTTP.
+
+        timeout_s: The timeout for a new connection, which is opened in the background.
+        """
         line = self._lines.get(address)
         if line is not None:
             return TimesCall(line)
@@ -53,18 +56,18 @@ class TimesLines:
     def _open(self, address: Address, timeout_s: float) -> None:
         pause_s = AGAIN_S
         try:
-            stream = self._changed_over(address, timeout_s)
+            stream = self._upgrade(address, timeout_s)
             if stream is not None:
                 self._lines[address] = _Line(stream, partial(self._forget, address))
                 return
             pause_s = RETRY_S
         except PeerError:
-            pass  # So will be whoever asks by HTTP, who is answerable for telling.
+            pass  # The request over HTTP will fail as well, and its caller reports the error.
         finally:
             del self._opening[address]
         self._not_before_s[address] = monotonic() + pause_s
 
-    def _changed_over(self, address: Address, timeout_s: float) -> PeerStream | None:
+    def _upgrade(self, address: Address, timeout_s: float) -> PeerStream | None:
         connection = self._connect(*address, timeout_s)
         try:
             return connection.change_over(TIMES, PROTOCOL, timeout_s)
@@ -84,24 +87,24 @@ class TimesLines:
 
 
 class _Line:
-    """One connection. The hub calls switch() and throw()."""
+    """One shared connection. The hub calls switch() and throw()."""
 
-    __slots__ = ("_stream", "_forget", "_scanner", "_asked", "_received_s", "_is_left", "is_closed")
+    __slots__ = ("_stream", "_forget", "_scanner", "_pending", "_received_s", "_is_retired", "is_closed")
 
     def __init__(self, stream: PeerStream, forget: Callable[[_Line], None]) -> None:
-        """forget: called when nothing more is to be asked here."""
+        """forget is called when the connection must get no further requests."""
         self._stream = stream
         self._forget = forget
         self._scanner = LineScanner()
-        self._asked: deque[TimesCall] = deque()
+        self._pending: deque[TimesCall] = deque()
         self._received_s = monotonic()
-        self._is_left = False
+        self._is_retired = False
         self.is_closed = False
         self._listen()
 
-    def ask(self, call: TimesCall, question: str) -> None:
-        """Raises PeerBroken."""
-        data = f"{question}\n".encode("ascii")
+    def ask(self, call: TimesCall, request_line: str) -> None:
+        """Sends a request line. Raises PeerBroken."""
+        data = f"{request_line}\n".encode("ascii")
         if len(data) > LINE_BYTES_AT_MOST:
             raise PeerBroken("the request is too long for the line protocol")
         try:
@@ -109,19 +112,19 @@ class _Line:
         except OSError:
             is_sent = False
         if not is_sent:
-            # Who does not read what he is asked, megabytes of it, will not answer.
+            # A server that leaves megabytes of requests unread is not going to respond.
             self.close()
             raise PeerBroken("the shared connection is closed")
-        self._asked.append(call)
+        self._pending.append(call)
 
     def give_up(self, call: TimesCall) -> None:
-        """Its answer is not waited for any more."""
-        if monotonic() - max(self._received_s, call.asked_s) >= _SILENT_S:
-            self._is_left = True
+        """Abandons a call, and retires the connection if the server has been unresponsive."""
+        if monotonic() - max(self._received_s, call.asked_s) >= _UNRESPONSIVE_S:
+            self._is_retired = True
             self._forget(self)
 
     def switch(self) -> None:
-        """There is something to read."""
+        """Reads the available responses and completes their calls."""
         try:
             while (data := self._stream.try_recv(_RECEIVE_BYTES)) is not None:
                 if not data:
@@ -129,15 +132,15 @@ class _Line:
                     return
                 self._received_s = monotonic()
                 for line in self._scanner.feed(data):
-                    self._asked.popleft().complete(line)
+                    self._pending.popleft().complete(line)
         except (OSError, LineError, IndexError):
             self.close()
             return
         self._listen()
 
     def throw(self, _: BaseException) -> None:
-        """Nothing has come for long."""
-        if self._asked and not self._is_left:
+        """Handles the idle timeout."""
+        if self._pending and not self._is_retired:
             self._listen()
         else:
             self.close()
@@ -153,16 +156,16 @@ class _Line:
         self._forget(self)
         self._stream.watch.forget_reader()
         self._stream.close()
-        asked, self._asked = self._asked, deque()
-        for call in asked:
-            # Whoever closes may be a green thread that has to go on.
+        pending, self._pending = self._pending, deque()
+        for call in pending:
+            # The calls are completed from the hub, because the closing green thread may have to continue.
             green.call_after(0, partial(call.complete, None))
 
 
 class TimesCall:
-    """One question, as the Connection of an exchange (http/peer_connection.py)."""
+    """One request, with the interface of a PeerConnection (http/client/connection.py)."""
 
-    __slots__ = ("asked_s", "watch", "_line", "_answer", "_is_complete")
+    __slots__ = ("asked_s", "watch", "_line", "_response_line", "_is_complete")
 
     is_reused = True
     has_answer_begun = False
@@ -171,7 +174,7 @@ class TimesCall:
         self.watch = Signal()
         self.asked_s = 0.0
         self._line = line
-        self._answer: str | None = None
+        self._response_line: str | None = None
         self._is_complete = False
 
     def send_request(
@@ -182,8 +185,8 @@ class TimesCall:
         self._line.ask(self, question_line(target, headers))
 
     def complete(self, answer: str | None) -> None:
-        """None: there will be none. In the hub."""
-        self._answer = answer
+        """Delivers the response line, or None if there will be none. It runs in the hub."""
+        self._response_line = answer
         self._is_complete = True
         self.watch.tell()
 
@@ -192,14 +195,14 @@ class TimesCall:
         return self.watch.is_quiet
 
     def try_read_head(self) -> ResponseHead | None:
-        # A wait that was in vain leaves a false edge, which would end the next one at once.
+        # A fruitless wait leaves a stale edge, which would end the next wait at once.
         self.watch.is_readable = False
         if not self._is_complete:
             return None
-        if self._answer is None:
+        if self._response_line is None:
             raise PeerBroken("closed before it responded")
         try:
-            status, headers = parse_answer(self._answer)
+            status, headers = parse_answer(self._response_line)
         except ValueError as error:
             raise BadResponse(str(error)) from None
         return ResponseHead(status, "", headers, 0, False, True)
@@ -211,7 +214,7 @@ class TimesCall:
         return b""
 
     def release(self) -> None:
-        """Others go on using it."""
+        """Does nothing, because other calls continue to use the connection."""
 
     def close(self) -> None:
         if not self._is_complete:

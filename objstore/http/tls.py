@@ -1,7 +1,8 @@
-"""TLS over a PlainStream, by ssl's memory BIOs: the sockets below stay the ones the rest of the HTTP layer knows.
+"""TLS on top of a PlainStream, using the ssl module's memory BIOs, so that the underlying sockets stay the same.
 
-A server's handshake happens within the first reads, so it stands under the deadline of the first head; a client shakes
-hands before it says anything. sendfile and splice fall back to reading and sending: the bytes have to be encrypted.
+A server performs the handshake during its first reads, under the deadline of the first head. A client completes the
+handshake before it sends anything. sendfile and splice fall back to reading and sending, because the bytes must be
+encrypted.
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ _PLAINTEXT_BYTES = 65536
 
 
 def server_context(cert_file: str, key_file: str | None) -> ssl.SSLContext:
-    """What a server shows its clients: TLS 1.2 and later, HTTP/1.1. Raises OSError when the files are no pair."""
+    """Returns a server context for TLS 1.2 and later with HTTP/1.1. Raises OSError if the files are not a valid
+    pair."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.load_cert_chain(cert_file, key_file)
@@ -30,12 +32,12 @@ def server_context(cert_file: str, key_file: str | None) -> ssl.SSLContext:
 
 
 class TlsStream:
-    """A PeerStream (http/stream.py). SSLError is an OSError: callers see a broken connection."""
+    """A PeerStream over TLS. SSLError is an OSError, so callers see a TLS failure as a broken connection."""
 
     __slots__ = ("fd", "watch", "_plain", "_received", "_produced", "_session", "_unsent", "_is_client")
 
     def __init__(self, plain: PlainStream, context: ssl.SSLContext, server_name: str | None = None) -> None:
-        """server_name: of the server that we are a client of, its DNS name or IP address; None: we are the server."""
+        """server_name is the DNS name or IP address of the server for a client's stream, and None for a server's."""
         self.fd = plain.fd
         self.watch = plain.watch
         self._plain = plain
@@ -48,9 +50,9 @@ class TlsStream:
         self._unsent: bytes | memoryview = b""
 
     def shake_hands(self, deadline: float) -> None:
-        """The client's first step: nothing is sent to a server before it was found to be the one that is meant.
+        """Performs the client's handshake, so that no request is sent before the server has been verified.
 
-        deadline: monotonic seconds. Raises OSError (ssl.SSLError among them), TimedOut.
+        The deadline is in monotonic seconds. Raises OSError, including ssl.SSLError, or TimedOut.
         """
         is_done = False
         while not is_done:
@@ -60,7 +62,7 @@ class TlsStream:
             except ssl.SSLWantReadError:
                 pass
             except ssl.SSLError:
-                # The server is told why.
+                # This sends the alert that tells the server the reason.
                 self._flush()
                 raise
             while not self._flush():
@@ -91,8 +93,8 @@ class TlsStream:
             except ssl.SSLZeroReturnError:
                 return 0
             except ssl.SSLEOFError:
-                # Without a close_notify a body may have been cut short. A request's framing finds that; an answer may
-                # have none but the end of its connection.
+                # Without a close_notify, a body may have been truncated. A request's framing detects that, but a
+                # response may be delimited only by the end of its connection.
                 if self._is_client:
                     raise
                 return 0
@@ -120,14 +122,14 @@ class TlsStream:
         return self.try_send(pieces[0]) if pieces else 0
 
     def is_silent(self) -> bool:
-        # Session tickets come between answers: below TLS they look like something said.
+        # Session tickets arrive between responses, and would look like data below TLS.
         try:
             return self.try_recv(1) is None
         except OSError:
             return False
 
     def _flush(self) -> bool:
-        """Send what the session has produced; whether all of it is out."""
+        """Sends the session's pending output and returns whether all of it was sent."""
         if self._produced.pending:
             self._unsent = bytes(self._unsent) + self._produced.read()
         if self._unsent:

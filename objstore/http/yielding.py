@@ -14,7 +14,7 @@ __all__ = ["YieldingBody"]
 
 
 class YieldingBody:
-    """The BodyStream of one request. Before it receives more, it lets other requests run if their turn is due."""
+    """The RequestStream of one request. Before each receive, it yields to other requests if it has run long enough."""
 
     __slots__ = ("_stream", "_turns")
 

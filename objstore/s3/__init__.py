@@ -1,1 +1,5 @@
-"""The S3 API: requests of S3 clients as requests of the Swift API, whose objects, versions and rights they share."""
+"""The S3 API, implemented as a filter that translates each request into requests of the Swift API.
+
+Both APIs therefore share the same objects, versions and permissions. filter.py recognizes and authenticates a request,
+routes.py selects its operation, and call.py sends the operation's subrequests.
+"""

@@ -1,7 +1,7 @@
 """Parses an S3 request for authorization: its actions, as policies name them, and its condition values.
 
 The result covers the operation's subrequests on its own bucket or object. Subrequests on other names are authorized as
-operations of their own (http/operations).
+operations of their own (authz/request_parser.py).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from objstore.http.environ import S3_REQUEST, Environ
 from objstore.s3.authentication import Signed
 from objstore.s3.target import Target
 
-_OF_BUCKETS = {
+_BUCKET_ACTIONS = {
     "GET": {
         "": "ListBucket", "accelerate": "GetAccelerateConfiguration", "acl": "GetBucketAcl",
         "analytics": "GetAnalyticsConfiguration", "cors": "GetBucketCORS", "encryption": "GetEncryptionConfiguration",
@@ -50,27 +50,27 @@ _READS = {
     "": "GetObject", "acl": "GetObjectAcl", "attributes": "GetObjectAttributes", "tagging": "GetObjectTagging",
     "uploadId": "ListMultipartUploadParts",
 }  # fmt: skip
-_OF_OBJECTS = {
+_OBJECT_ACTIONS = {
     "GET": _READS,
     "HEAD": _READS,
     "PUT": {"": "PutObject", "acl": "PutObjectAcl", "tagging": "PutObjectTagging", "uploadId": "PutObject"},
     "POST": {"uploadId": "PutObject", "uploads": "PutObject"},
     "DELETE": {"": "DeleteObject", "tagging": "DeleteObjectTagging", "uploadId": "AbortMultipartUpload"},
 }
-_OF_VERSIONS = frozenset(
+_VERSIONED_ACTIONS = frozenset(
     {
         "DeleteObject", "DeleteObjectTagging", "GetObject", "GetObjectAcl", "GetObjectAttributes", "GetObjectTagging",
         "PutObjectAcl", "PutObjectTagging",
     }
 )  # fmt: skip
-"""Those that have another name when a version is named: s3:GetObjectVersionAcl."""
+"""The actions that have a different name if the request names a version, such as s3:GetObjectVersionAcl."""
 _PLAIN = {
     (method, is_bucket): f"s3:{names['']}"
-    for is_bucket, table in ((True, _OF_BUCKETS), (False, _OF_OBJECTS))
+    for is_bucket, table in ((True, _BUCKET_ACTIONS), (False, _OBJECT_ACTIONS))
     for method, names in table.items()
     if "" in names
 }
-"""Of requests without parameters, by method, and whether they are about a bucket."""
+"""The actions of requests without parameters, by method and by whether the target is a bucket."""
 _HEADER_KEYS = {environ_key(name): f"s3:{name}" for name in JUDGED_HEADERS}
 """The condition key of a header, by its environ key."""
 _TAGGING = "HTTP_X_AMZ_TAGGING"
@@ -79,19 +79,19 @@ _SETS_ACL = frozenset(key for key in _HEADERS if key.startswith(("HTTP_X_AMZ_ACL
 _PARAMETER_KEYS = {
     "prefix": "s3:prefix", "delimiter": "s3:delimiter", "max-keys": "s3:max-keys", "versionId": "s3:versionid",
 }  # fmt: skip
-_OF_PARTS = ("HTTP_X_AMZ_CONTENT_SHA256", "HTTP_X_AMZ_COPY_SOURCE")
+_PART_HEADERS = ("HTTP_X_AMZ_CONTENT_SHA256", "HTTP_X_AMZ_COPY_SOURCE")
 _CONTENT_ONLY = {"HTTP_X_AMZ_CONTENT_SHA256"}
 """The one header of most requests. It describes the signature and not the operation."""
 
 
 def action_of(method: str, target: Target, query: Mapping[str, str]) -> str:
-    """'' for what policies have no name for."""
+    """Returns the request's action, or '' if policies have no name for it."""
     if target.bucket is None:
         return "s3:ListAllMyBuckets"
-    names = (_OF_BUCKETS if target.key is None else _OF_OBJECTS).get(method, {})
-    asked = next((name for name in query if name and name in names), "")
-    name = names.get(asked, "")
-    if name in _OF_VERSIONS and "versionId" in query:
+    names = (_BUCKET_ACTIONS if target.key is None else _OBJECT_ACTIONS).get(method, {})
+    subresource = next((name for name in query if name and name in names), "")
+    name = names.get(subresource, "")
+    if name in _VERSIONED_ACTIONS and "versionId" in query:
         name = name.replace("Object", "ObjectVersion")
     return f"s3:{name}" if name else ""
 
@@ -106,8 +106,8 @@ def s3_request(
         action = _PLAIN.get((method, target.key is None), "")
     headers = {key: environ[key] for key in _HEADERS & environ.keys()}
     if "uploadId" in query:
-        # The request that created the upload has stated the rest (multipart/policy_values).
-        headers = {key: value for key, value in headers.items() if key in _OF_PARTS}
+        # The request that created the upload has stated the rest (s3/operations/multipart/policy_values.py).
+        headers = {key: value for key, value in headers.items() if key in _PART_HEADERS}
     is_plain = not query and headers.keys() <= _CONTENT_ONLY
     return S3Request(
         action,
@@ -123,7 +123,10 @@ def s3_request(
 
 
 def amend(environ: Environ, values: Values, *further: Permission) -> None:
-    """Adds what the body of a request says. An operation calls this before its first subrequest."""
+    """Adds the condition values and permissions that follow from the request's body.
+
+    An operation calls this before its first subrequest.
+    """
     request: S3Request = environ[S3_REQUEST]
     environ[S3_REQUEST] = request._replace(values={**request.values, **values}, further=request.further + further)
 
@@ -136,8 +139,11 @@ def parse_copy_source(text: str) -> tuple[str, str, str | None]:
 
 
 def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
-    """The permissions that AWS requires besides the main one. The tags of a new object are
-    authorized where they are stored (http/operations), because a copy may take them from its source."""
+    """Returns the permissions that AWS requires besides the main one.
+
+    The tags of a new object are authorized where they are stored (authz/request_parser.py), because a copy may take
+    them from its source.
+    """
     acl = {key: headers[key] for key in _SETS_ACL & headers.keys()}
     found = []
     if action.endswith("Attributes"):
@@ -155,7 +161,10 @@ def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
 
 
 def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Values:
-    """The request's condition values. A policy sees only those that belong to the action (core/condition_keys)."""
+    """Returns the request's condition values.
+
+    A policy sees only the values that belong to the action (authz/policy/condition_keys.py).
+    """
     values = {key: (_text(headers[name]),) for name, key in _HEADER_KEYS.items() if name in headers}
     if COPY_SOURCE in values:
         values[COPY_SOURCE] = (copy_source_value(*parse_copy_source(headers["HTTP_X_AMZ_COPY_SOURCE"])),)

@@ -1,4 +1,4 @@
-"""GetObjectAttributes: what an object is, without its body or its metadata."""
+"""GetObjectAttributes, which reports an object's ETag, checksum, parts, storage class and size."""
 
 from __future__ import annotations
 
@@ -20,26 +20,26 @@ _NAMES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSi
 
 
 def read(call: Call) -> Response:
-    wanted = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
-    if not wanted or wanted - _NAMES:
+    requested = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
+    if not requested or requested - _NAMES:
         raise S3Error("InvalidArgument", f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}.")
-    answer = call.ask("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
-    inner = answer.headers
+    response = call.ask("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    inner = response.headers
     etag, stored = etags.etag_of(inner), inner.get(checksums.STORED, "")
     checksum = Checksum.load(stored)
     content: list[tuple[str, Content]] = []
-    if "ETag" in wanted:
+    if "ETag" in requested:
         content.append(("ETag", etag))
-    if "Checksum" in wanted and checksum is not None:
+    if "Checksum" in requested and checksum is not None:
         content.append(("Checksum", [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]))
-    if "ObjectParts" in wanted and UPLOAD_ID in inner:
+    if "ObjectParts" in requested and UPLOAD_ID in inner:
         content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_chosen(stored))))
-    if "StorageClass" in wanted:
+    if "StorageClass" in requested:
         content.append(("StorageClass", "STANDARD"))
-    if "ObjectSize" in wanted:
+    if "ObjectSize" in requested:
         content.append(("ObjectSize", int(inner.get("content-length", "0"))))
     headers = {"content-type": "application/xml", "last-modified": modified(inner).http_date}
     if VERSION_ID in inner:
@@ -48,16 +48,20 @@ def read(call: Call) -> Response:
 
 
 def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bool) -> list[tuple[str, Content]]:
-    """has_checksums: the client chose a checksum algorithm for the upload, so each part is listed with its own."""
-    most = _number(call, "x-amz-max-parts", call.settings.max_parts_listing)
+    """Returns the content of the ObjectParts element.
+
+    has_checksums: Whether the client chose a checksum algorithm for the upload. If so, each part is listed with its
+    checksum.
+    """
+    limit = _number(call, "x-amz-max-parts", call.settings.max_parts_listing)
     marker = _number(call, "x-amz-part-number-marker", 0)
-    found = Upload(call, inner[UPLOAD_ID], is_authorized=True).parts(marker, most + 1)
-    shown, is_truncated = found[:most], 0 < most < len(found)
+    found = Upload(call, inner[UPLOAD_ID], is_authorized=True).parts(marker, limit + 1)
+    shown, is_truncated = found[:limit], 0 < limit < len(found)
     content: list[tuple[str, Content]] = [
         ("PartsCount", etags.part_count(etag)),
         ("PartNumberMarker", marker),
         ("NextPartNumberMarker", shown[-1].number if shown else marker),
-        ("MaxParts", most),
+        ("MaxParts", limit),
         ("IsTruncated", is_truncated),
     ]
     for part in shown:
@@ -68,14 +72,14 @@ def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bo
     return content
 
 
-def _number(call: Call, name: str, usual: int) -> int:
-    """Raises S3Error."""
+def _number(call: Call, name: str, default: int) -> int:
+    """Returns the number in a request header, capped at its limit, or the default. Raises S3Error."""
     text = call.header(name)
     if text is None:
-        return usual
+        return default
     if not (text.isascii() and text.isdigit()):
         raise S3Error("InvalidArgument", f"{name} must be a number.", {"ArgumentName": name})
-    return min(int("0" + text.lstrip("0")[:9]), call.settings.max_parts_listing if usual else PART_NUMBER_MAX)
+    return min(int("0" + text.lstrip("0")[:9]), call.settings.max_parts_listing if default else PART_NUMBER_MAX)
 
 
 OPERATIONS = {("GET", "object", "attributes"): read}

@@ -1,7 +1,7 @@
-"""Who signs a request, and whether the signature holds: the one place where a secret is used.
+"""Verifies the signature of a request and identifies its signer.
 
-Nothing is done for a request before this has passed. Its body comes later: what was signed about that is kept in a
-Payload, which the operation reads.
+No operation runs for a signed request until its signature has been verified. The body arrives later, so the signed
+claims about it are kept in a Payload, which checks them while the operation reads.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from objstore.s3.payload import CHUNKED, EMPTY_SHA256, IS_DIGEST, SIGNED_CHUNKS,
 from objstore.s3.query import merge_headers, query_of
 from objstore.s3.settings import S3Settings
 
-_ABOUT_THE_BODY = "HTTP_X_AMZ_CONTENT_SHA256"
+_CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
 
@@ -57,7 +57,7 @@ class Authentication:
         self._accepts_v2_headers = settings.allow_signature_v2 is True
 
     def signed(self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None) -> Signed:
-        """Verify a signed request, and add the x-amz-* parameters of its query to its headers. Raises S3Error."""
+        """Verifies a signed request, and adds the x-amz-* parameters of its query to its headers. Raises S3Error."""
         authorization: str = environ.get("HTTP_AUTHORIZATION", "")
         if not authorization.startswith(("AWS4-", signature_v2.PREFIX)):
             authorization = ""  # Another scheme, such as Basic, is meant for a gateway.
@@ -79,12 +79,13 @@ class Authentication:
         return self._version_2(environ, authorization, query, now_s, bucket_of_host)
 
     def signed_for_sts(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
-        """Who has signed a request for temporary keys, and its body. Raises S3Error."""
+        """Verifies an STS request together with its body, and returns the key that signed it. Raises S3Error."""
         claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service="sts")
         return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
 
     def account_named(self, query: Mapping[str, str]) -> str | None:
-        """The account whose key a signed URL names. Nothing is checked: it proves nothing."""
+        """Returns the account whose key a presigned URL names. The signature is not verified, so this proves
+        nothing."""
         key_id = query.get("X-Amz-Credential", "").rsplit("/", 4)[0] or query.get("AWSAccessKeyId", "")
         token = query.get("X-Amz-Security-Token", query.get("x-amz-security-token"))
         if token is not None:
@@ -93,7 +94,7 @@ class Authentication:
         return None if key is None else key.account
 
     def _version_4(self, environ: Environ, claim: signature_v4.Claim, now_s: float, *, content: str = "") -> Signed:
-        """content: the SHA-256 of the body, where it has been read."""
+        """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
         self._check_time(claim, now_s)
         if self._checks_region and claim.region != self._region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
@@ -156,11 +157,11 @@ class Authentication:
         return Signed(key, content, signature_v2.VERSION, is_url=not authorization)
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
-        """token: without one a temporary key is none."""
+        """Returns the access key with this id. A temporary key is valid only with its token. Raises S3Error."""
         if token is not None:
             return self._temporary_key(key_id, token, now_s)
         try:
-            key = self._found(text_of(key_id))
+            key = self._find_key(text_of(key_id))
         except InvalidName:
             key = None
         if key is None:
@@ -169,7 +170,7 @@ class Authentication:
 
     def _temporary_key(self, key_id: str, token: str, now_s: float) -> AccessKey:
         base_id = sessions.base_id_of(token)
-        base = self._found(base_id) if base_id else None
+        base = self._find_key(base_id) if base_id else None
         key = sessions.opened(base, token) if base is not None else None
         if key is None or key.session is None or key.id != key_id:
             raise S3Error("InvalidToken")
@@ -177,7 +178,7 @@ class Authentication:
             raise S3Error("ExpiredToken")
         return key
 
-    def _found(self, key_id: str) -> AccessKey | None:
+    def _find_key(self, key_id: str) -> AccessKey | None:
         try:
             return self._keys.find(key_id)
         except UsersAway:
@@ -185,22 +186,22 @@ class Authentication:
 
 
 def _content(environ: Environ, *, is_required: bool) -> str:
-    """The validated x-amz-content-sha256 of a request. Raises S3Error."""
-    said: str | None = environ.get(_ABOUT_THE_BODY)
-    if said is None:
+    """Returns the validated x-amz-content-sha256 of a request. Raises S3Error."""
+    value: str | None = environ.get(_CONTENT_SHA256)
+    if value is None:
         if is_required:
             raise S3Error("InvalidRequest", "The request requires an x-amz-content-sha256 header.")
         return UNSIGNED
-    if said == UNSIGNED or said in CHUNKED or IS_DIGEST(said):
-        return said
-    if said.startswith("STREAMING-"):
-        raise S3Error("NotImplemented", f"The x-amz-content-sha256 value {said} is not supported.")
+    if value == UNSIGNED or value in CHUNKED or IS_DIGEST(value):
+        return value
+    if value.startswith("STREAMING-"):
+        raise S3Error("NotImplemented", f"The x-amz-content-sha256 value {value} is not supported.")
     message = "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, a STREAMING-* value or a SHA-256 digest in hex."
     raise S3Error("InvalidArgument", message)
 
 
 def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
-    """The body as the operation reads it; None where there is nothing to check about it. Raises S3Error."""
+    """Returns the reader that verifies the request's body, or None if there is nothing to verify. Raises S3Error."""
     content = signed.content if signed is not None else _content(environ, is_required=False)
     if content == EMPTY_SHA256 and environ.get("CONTENT_LENGTH", "") in ("", "0"):
         if "HTTP_TRANSFER_ENCODING" not in environ and environ["REQUEST_METHOD"] not in ("PUT", "POST"):
@@ -222,7 +223,7 @@ def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
 
 
 def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksum | None, str | None]:
-    """The checksum of the request's own body: its value in a header, or its algorithm in a trailer. Raises S3Error."""
+    """Returns the body's checksum from a header and the algorithm of its trailing checksum. Raises S3Error."""
     method = environ["REQUEST_METHOD"]
     if method not in ("PUT", "POST"):
         return None, None
@@ -241,7 +242,10 @@ def _matches(expected: str, given: str) -> bool:
 
 
 def _compare(expected: str, given: str, text: str, canonical: str = "") -> None:
-    """Raises S3Error with what was signed here, which helps who writes a client, and no secret."""
+    """Raises S3Error if the signatures differ.
+
+    The error includes the text that the server signed, which helps the authors of clients. It includes no secret.
+    """
     if not _matches(expected, given):
         fields = {"StringToSign": text} | ({"CanonicalRequest": canonical} if canonical else {})
         raise S3Error("SignatureDoesNotMatch", fields=fields)
@@ -249,7 +253,7 @@ def _compare(expected: str, given: str, text: str, canonical: str = "") -> None:
 
 @lru_cache(maxsize=256)
 def _seconds(stamp: str) -> float:
-    """Since 1970, of YYYYMMDDTHHMMSSZ. Raises S3Error."""
+    """Converts YYYYMMDDTHHMMSSZ to seconds since 1970. Raises S3Error."""
     try:
         return datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC).timestamp()
     except ValueError:

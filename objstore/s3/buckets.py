@@ -1,4 +1,4 @@
-"""Buckets themselves: ListBuckets, CreateBucket, HeadBucket, DeleteBucket and GetBucketLocation."""
+"""ListBuckets, CreateBucket, HeadBucket, DeleteBucket and GetBucketLocation."""
 
 from __future__ import annotations
 
@@ -28,21 +28,21 @@ _BUCKETS_MAX = 10_000
 def list_buckets(call: Call) -> Response:
     if call.signed is None:
         raise S3Error("AccessDenied")
-    most = call.query.get("max-buckets") or str(_BUCKETS_MAX)
-    limit = int("0" + most.lstrip("0")[:9]) if most.isascii() and most.isdigit() else 0
+    max_buckets = call.query.get("max-buckets") or str(_BUCKETS_MAX)
+    limit = int("0" + max_buckets.lstrip("0")[:9]) if max_buckets.isascii() and max_buckets.isdigit() else 0
     if not 1 <= limit <= _BUCKETS_MAX:
         raise S3Error("InvalidArgument", f"max-buckets must be between 1 and {_BUCKETS_MAX}.")
     prefix = call.query.get("prefix", "")
     marker = call.query.get("continuation-token", "")
     query = f"format=json&limit={min(limit + 1, _BUCKETS_MAX)}&prefix={quoted(prefix)}&marker={quoted(marker)}"
-    answer = call.ask_account("GET", query=query)
-    if answer.status == HTTPStatus.NOT_FOUND:
-        answer.discard()
+    response = call.ask_account("GET", query=query)
+    if response.status == HTTPStatus.NOT_FOUND:
+        response.discard()
         rows = []
-    elif not answer.is_success:
-        raise call.failure(answer)
+    elif not response.is_success:
+        raise call.failure(response)
     else:
-        rows = call.json(answer, LISTING_BYTES_MAX)
+        rows = call.json(response, LISTING_BYTES_MAX)
     region = call.settings.location
     buckets: list[tuple[str, Content]] = [
         (
@@ -79,17 +79,17 @@ def create(call: Call) -> Response:
         if call.settings.location != DEFAULT_LOCATION:
             raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
     else:
-        answer = call.ask("PUT", account=account, headers=headers)
-        if not answer.is_success:
+        response = call.ask("PUT", account=account, headers=headers)
+        if not response.is_success:
             if names is not None:
                 names.release(bucket, account)
-            raise call.failure(answer)
-        answer.discard()
+            raise call.failure(response)
+        response.discard()
     return Response(HTTPStatus.OK, {"location": f"/{bucket}"})
 
 
 def _configured(call: Call, body: bytes) -> dict[str, str]:
-    """The system metadata that the document of CreateBucket asks for. Raises S3Error."""
+    """Returns the system metadata that the body of a CreateBucket request specifies. Raises S3Error."""
     configuration = parsed(body, "CreateBucketConfiguration")
     others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
     if others:
@@ -99,45 +99,48 @@ def _configured(call: Call, body: bytes) -> dict[str, str]:
     sets = configuration.findall("Tags")
     if len(sets) > 1:
         raise S3Error("MalformedXML", "CreateBucketConfiguration can have only one Tags element.")
-    wanted = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
+    bucket_tags = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
     values = {"s3:locationconstraint": (location,)} if location else {}
-    amend(call.environ, values, *([Permission("s3:PutBucketTagging")] if wanted else []))
-    return pieces_of(tags.OF_BUCKET, tags.text(wanted)) if wanted else {}
+    amend(call.environ, values, *([Permission("s3:PutBucketTagging")] if bucket_tags else []))
+    return pieces_of(tags.OF_BUCKET, tags.text(bucket_tags)) if bucket_tags else {}
 
 
 def _check_rights(call: Call, account: str) -> None:
-    """Raises S3Error for who may not make a bucket that is there already."""
-    answer = call.ask("HEAD", account=account)
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    """Raises S3Error if the client is not permitted to create the bucket, which already exists."""
+    response = call.ask("HEAD", account=account)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
 
 
 def _check_location(call: Call, location: str) -> None:
-    """Raises S3Error for a region that is neither this store's nor the one for which the client signs: clients ask for
-    buckets where they are, and any region is taken in a signature. us-east-1 means the same as no location."""
+    """Raises S3Error unless the location is the store's region or the region that the client signed for.
+
+    Clients create buckets in the region that they are configured for, and by default a signature may name any region.
+    us-east-1 means the same as no location.
+    """
     known = call.settings.location
     if location not in ("", DEFAULT_LOCATION, known) and (call.signed is None or location != call.signed.region):
         raise S3Error("IllegalLocationConstraintException", f"The region is {known}, not {location[:64]!r}.")
 
 
 def head(call: Call) -> Response:
-    answer = call.ask("HEAD")
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    response = call.ask("HEAD")
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     return Response(HTTPStatus.OK, {"x-amz-bucket-region": call.settings.location, "content-type": XML})
 
 
 def delete(call: Call) -> Response:
     account = call.account
-    answer = call.ask("DELETE")
-    if answer.status == HTTPStatus.CONFLICT:
-        answer.discard()
+    response = call.ask("DELETE")
+    if response.status == HTTPStatus.CONFLICT:
+        response.discard()
         raise S3Error("BucketNotEmpty", fields={"BucketName": call.bucket})
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
     if names is not None:
         names.release(call.bucket, account)
@@ -145,10 +148,10 @@ def delete(call: Call) -> Response:
 
 
 def location(call: Call) -> Response:
-    answer = call.ask("HEAD")
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    response = call.ask("HEAD")
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     known = call.settings.location
     text = "" if known == DEFAULT_LOCATION else known
     return Response(HTTPStatus.OK, {"content-type": XML}, document("LocationConstraint", text))

@@ -1,10 +1,10 @@
-"""Call: one request of an S3 client on its way: what it is about, who makes it, and the pipeline that carries it out.
+"""The context of one S3 request: its target, its signer, and the pipeline that executes it.
 
-An operation is a function that takes a Call and gives a Response, or raises S3Error. It asks the pipeline below in the
-words of the Storage API, always as the user who signed, so that the same rights hold for both APIs:
+An operation is a function that takes an S3Call and returns a Response or raises S3Error. It sends Swift API requests to
+the rest of the pipeline as the user who signed, so the same permissions apply to both APIs:
 
-    call.forward("GET")                      the client's own request, of its object or bucket, with its body
-    call.ask("HEAD", key="other")            a question beside it
+    call.forward("GET")              the client's own request on its object or bucket, optionally with its body
+    call.ask("HEAD", key="other")    an additional subrequest
 """
 
 from __future__ import annotations
@@ -56,22 +56,26 @@ _FORWARDED = frozenset(
         "HTTP_X_TRANS_ID",
     }
 )
-"""A client's headers that mean the same to the Storage API. The others are translated, or mean nothing there."""
+"""The client headers that mean the same in the Swift API. All others are translated or dropped."""
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 _REASON_BYTES_MAX = 1024
 _READ_BYTES = 1 << 18
 
 
 class Guard(Protocol):
-    """A condition of a write (conditions.py)."""
+    """A precondition of a write (conditions.py)."""
 
     def refusal(self) -> Response | None:
-        """http.hooks.BeforeCommit."""
+        """Returns a response that refuses the write, or None. Implements BeforeCommit."""
 
 
 class Call:
-    """signed: None for a client that does not say who it is. query: the parameters, as text. payload: the body, where
-    something was said that has to be checked; None: environ["wsgi.input"] is all there is to it."""
+    """One S3 request, with the methods that an operation needs to execute it.
+
+    signed: The verified signature, or None for an anonymous client.
+    query: The query parameters, as text.
+    payload: The reader that verifies the body. If it is None, environ["wsgi.input"] can be read directly.
+    """
 
     __slots__ = ("environ", "method", "target", "query", "signed", "settings", "payload", "_app", "_account")
 
@@ -86,7 +90,7 @@ class Call:
         settings: S3Settings,
         account: str | None = None,
     ) -> None:
-        """account: that has the bucket, where the request says so; else it is looked up."""
+        """If account is given, it is the bucket's account. Otherwise the account is looked up when it is needed."""
         self.environ = environ
         self.method: str = environ["REQUEST_METHOD"]
         self.target = target
@@ -99,10 +103,10 @@ class Call:
         environ[keys.S3_REQUEST] = s3_request(environ, target, query, signed)
 
     def header(self, name: str) -> str | None:
-        """The value of a request's header, a WSGI string."""
+        """Returns the value of a request header as a WSGI string."""
         return self.environ.get(environ_key(name))
 
-    # What it is about
+    # The target of the request
 
     @property
     def bucket(self) -> str:
@@ -116,14 +120,13 @@ class Call:
 
     @property
     def account(self) -> str:
-        """The account of the Storage API in which the bucket is a container. Raises S3Error when there is no such
-        bucket."""
+        """The Swift account that holds the bucket. Raises S3Error if the bucket does not exist."""
         if self._account is None:
             self._account = self.account_of(self.bucket)
         return self._account
 
     def account_of(self, bucket: str) -> str:
-        """The account that has a bucket: that of who asks comes first. Raises S3Error."""
+        """Returns the account that holds a bucket. The signer's own account takes precedence. Raises S3Error."""
         own = self.signed.key.account if self.signed is not None else None
         if own is not None and self.info(own, bucket).exists:
             return own
@@ -134,7 +137,7 @@ class Call:
         return owner
 
     def info(self, account: str, bucket: str, *, fresh: bool = False) -> ContainerInfo:
-        """What is known of a container. Raises S3Error when nobody could be asked."""
+        """Returns information about a container. Raises S3Error if its servers are unavailable."""
         infos: InfoService = self.environ[keys.INFO]
         found = infos.container(self.environ, account, bucket, fresh=fresh)
         if not found.exists and found.status not in _GONE:
@@ -143,12 +146,12 @@ class Call:
 
     @property
     def bucket_info(self) -> ContainerInfo:
-        """What is known of this request's bucket. Raises S3Error when there is none."""
+        """Information about this request's bucket. Raises S3Error if the bucket does not exist."""
         return self.info(self.account, self.bucket)
 
     @property
     def owner(self) -> str:
-        """As what ACLs and listings name the account that has the bucket."""
+        """The name of the bucket's account in ACLs and listings."""
         return self.owner_of(self.account)
 
     def owner_of(self, account: str) -> str:
@@ -159,14 +162,14 @@ class Call:
     # The body
 
     def body(self, most: int = BODY_BYTES_MAX) -> bytes:
-        """All of it, once it is known to be what was signed. Raises S3Error."""
+        """Reads and returns the whole body, verified against its signature and checksums. Raises S3Error."""
         data = whole_body(self.environ, self.payload or self.environ["wsgi.input"], most)
         if self.payload is not None:
             self.payload.finish()
         _compare(hashlib.md5(data, usedforsecurity=False).hexdigest(), checksums.md5_of_header(self.environ))
         return data
 
-    # The pipeline below
+    # Subrequests
 
     def forward(
         self,
@@ -178,11 +181,13 @@ class Call:
         condition: Guard | None = None,
         facts: Mapping[str, Any] | None = None,
     ) -> SubResponse:
-        """The client's own request, translated: with its conditions and its range, and in the access log as one line.
+        """Sends the client's own request, translated, with its conditions and range. The access log shows one line.
 
-        headers: environ keys and values, over the client's. has_body: of a PUT; what is wrong with it is raised as
-        S3Error, and nothing is stored. condition: of a write; its headers are not sent on. facts: what filters below
-        are to know (http.environ)."""
+        headers: Environ keys and values that override the client's.
+        has_body: Whether to pass on the body of a PUT. An invalid body raises S3Error, and nothing is stored.
+        condition: The precondition of a write. It replaces the If-Match and If-None-Match headers.
+        facts: Further environ entries for the filters below (http/wsgi/environ.py).
+        """
         self.environ.setdefault(keys.FINISH, [])
         child = self.environ.copy()
         for key in filter(_is_not_forwarded, self.environ):
@@ -205,18 +210,21 @@ class Call:
             child.pop("HTTP_TRANSFER_ENCODING", None)
         if facts:
             child.update(facts)
-        answer = call(self._app, child)
+        response = call(self._app, child)
         if has_body and self.payload is not None and self.payload.problem is not None:
-            answer.discard()
+            response.discard()
             raise self.payload.problem
-        return answer
+        return response
 
     def stored_etag(self, answer: SubResponse, md5: str | None) -> str:
-        """The ETag, without quotes, of what a PUT has stored. answer: that of forward(). md5: what the client says of
-        its body, in hex.
+        """Returns the unquoted ETag of the body of a PUT. Raises S3Error.
 
-        Somebody else may have stored a newer object of that name before a long body was read: then it never was, and
-        is read now, because the client has to hear the same as a moment earlier. Raises S3Error."""
+        If a newer object of the same name was stored before a long body was read, the proxy never read that body. It is
+        then read here, so that the client gets the response that it would have got a moment earlier.
+
+        answer: The response from forward().
+        md5: The digest from the client's Content-MD5, in hex.
+        """
         etag = answer.headers.get("etag", "").strip('"')
         if etag:
             return etag
@@ -248,9 +256,13 @@ class Call:
         is_authorized: bool = False,
         facts: Mapping[str, Any] | None = None,
     ) -> SubResponse:
-        """A request beside the client's own, with its rights. bucket and account: those of the call if not given.
-        headers: names in any case. is_authorized: with the system's rights, once the client's have been seen to. facts:
-        as of forward."""
+        """Sends an additional subrequest with the client's permissions.
+
+        bucket, account: These default to those of the call.
+        headers: The names may be in any case.
+        is_authorized: Use the system's permissions. The caller must have authorized the client.
+        facts: As in forward().
+        """
         bucket = bucket if bucket is not None else self.bucket
         path = self.path(account if account is not None else self.account, bucket, key)
         child = child_environ(
@@ -271,13 +283,13 @@ class Call:
         return call(self._app, child)
 
     def ask_account(self, method: str, *, query: str = "") -> SubResponse:
-        """A request of the signer's own account."""
+        """Sends a subrequest to the signer's own account."""
         assert self.signed is not None
         path = wsgi_of(f"/v1/{self.signed.key.account}")
         return call(self._app, child_environ(self.environ, method, path, source=SOURCE, query=query))
 
     def json(self, answer: SubResponse, most: int) -> Any:
-        """The body of an answer in JSON. Raises S3Error."""
+        """Reads and parses the JSON body of a response. Raises S3Error."""
         try:
             return json.loads(answer.read(most))
         except (ValueError, BodyTooLarge):
@@ -287,11 +299,13 @@ class Call:
     def path(account: str, bucket: str, key: str | None) -> str:
         return f"/v1/{account}/{bucket}" if key is None else f"/v1/{account}/{bucket}/{key}"
 
-    # Its answers
+    # Responses to subrequests
 
     def failure(self, answer: SubResponse) -> S3Error:
-        """What an answer of the pipeline that is no success means to an S3 client. Of its text only what it says of a
-        bad request or an exceeded quota is kept."""
+        """Translates an unsuccessful response of the pipeline into an S3 error.
+
+        The response's text is kept only if it explains a bad request or an exceeded quota.
+        """
         headers = answer.headers
         if keys.DELETE_MARKER in headers:
             answer.discard()
@@ -303,15 +317,15 @@ class Call:
             answer.discard()
             return error
         try:
-            said = answer.read(_REASON_BYTES_MAX).decode("utf-8", "replace")
+            reason = answer.read(_REASON_BYTES_MAX).decode("utf-8", "replace")
         except BodyTooLarge:
-            said = ""
+            reason = ""
         if is_too_large:
-            said = said.replace("container's", "bucket's") if said.startswith(EXCEEDED) else ""
-        return S3Error(error.code, said, error.fields)
+            reason = reason.replace("container's", "bucket's") if reason.startswith(EXCEEDED) else ""
+        return S3Error(error.code, reason, error.fields)
 
     def _deleted(self, version_id: str) -> S3Error:
-        """What was asked for is a delete marker, or hidden by one."""
+        """Returns the error for a request whose target is a delete marker or is hidden by one."""
         headers = {"x-amz-delete-marker": "true", "x-amz-version-id": version_id}
         if "versionId" not in self.query:
             return S3Error("NoSuchKey", fields={"Key": self.target.key or ""}, headers=headers)
@@ -324,14 +338,14 @@ def _is_not_forwarded(key: str) -> bool:
     return key == keys.PATH or (key.startswith("HTTP_") and key not in _FORWARDED)
 
 
-def _compare(found: str, said: str | None) -> None:
-    """MD5s in hex. Raises S3Error."""
-    if said not in (None, found):
+def _compare(found: str, stated: str | None) -> None:
+    """Raises S3Error if the client stated an MD5 digest and it differs from the computed one. Both are in hex."""
+    if stated not in (None, found):
         raise S3Error("BadDigest", "The MD5 digest of the received body does not match Content-MD5.")
 
 
 def whole_body(environ: Environ, source: Any, most: int) -> bytes:
-    """source: wsgi.input, or what reads from it. Raises S3Error for more than `most` bytes."""
+    """Reads a whole body from wsgi.input or a reader on top of it. Raises S3Error if it exceeds `most` bytes."""
     length = environ.get("CONTENT_LENGTH") or ""
     size = int(length[:18]) if length.isdigit() else None
     if size is None or size <= most:
@@ -342,14 +356,13 @@ def whole_body(environ: Environ, source: Any, most: int) -> bytes:
 
 
 def written_version(headers: Mapping[str, str]) -> dict[str, str]:
-    """The x-amz-version-id header for the response to a write. It is left out unless versioning is enabled."""
+    """Returns the x-amz-version-id header for the response to a write. It is left out unless versioning is enabled."""
     version = headers.get(VERSION_ID, "null")
     return {} if version == "null" else {"x-amz-version-id": version}
 
 
 def query_of_version(version: str | None) -> str:
-    """The query of the Storage API for a version, by the id that the client gives; None: for what is current. Raises
-    S3Error."""
+    """Returns the Swift API query for a client's version id. None selects the current version. Raises S3Error."""
     if version is None:
         return ""
     if not version:
@@ -383,7 +396,7 @@ _FAILURES = {
 
 
 def failure(status: int, about: Call) -> S3Error:
-    """The error that a status of the Storage API means."""
+    """Returns the S3 error that corresponds to a status of the Swift API."""
     if status == HTTPStatus.CONFLICT and ("HTTP_IF_MATCH" in about.environ or "HTTP_IF_NONE_MATCH" in about.environ):
         return S3Error("ConditionalRequestConflict")
     if status in _GONE and about.target.bucket is not None:

@@ -1,8 +1,8 @@
-"""Checksums that clients send with a body, beside its MD5: CRC32, CRC32C, CRC64NVME, SHA-1 and SHA-256.
+"""The checksums that clients send with a body besides its MD5: CRC32, CRC32C, CRC64NVME, SHA-1 and SHA-256.
 
-They travel in base64, in a header x-amz-checksum-crc32 or at the end of the body, and are stored in one line of the
-object's system metadata: `crc32c=yZRlqg==; type=FULL_OBJECT`. The type says what of: of the whole object, or
-(COMPOSITE) of the checksums of its parts, then with `-` and their number behind it.
+A checksum is sent in base64, in a header such as x-amz-checksum-crc32 or in a trailer. It is stored as one item of the
+object's system metadata: `crc32c=yZRlqg==; type=FULL_OBJECT`. A FULL_OBJECT checksum covers the object's bytes. A
+COMPOSITE checksum covers the checksums of the parts, and ends in `-` and the number of parts.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from objstore.runtime.checksum import hasher as hasher
 from objstore.s3.errors import S3Error
 
 STORED = BODY_CHECKSUM
-"""Copies do not take it over by themselves: one of a part of an object has another."""
+"""The header that stores the checksum. Copies do not inherit it, because a copy of a range has a different one."""
 STORED_KEY = environ_key(STORED)
 HEADER = "x-amz-checksum-"
 FULL_OBJECT, COMPOSITE = "FULL_OBJECT", "COMPOSITE"
 NOT_CHOSEN = "; by=store"
-"""Ends the stored text of a checksum that no client asked for."""
+"""The suffix of a stored checksum that the client did not request."""
 SIZES = {"crc32": 4, "crc32c": 4, "crc64nvme": 8, "sha1": 20, "sha256": 32}
-"""Algorithms, and how many bytes they give."""
+"""The digest size of each algorithm, in bytes."""
 _HEADERS = {name: environ_key(HEADER + name) for name in SIZES}
 _KEY_PREFIX = environ_key(HEADER)
 _KNOWN_KEYS = frozenset(environ_key(HEADER + name) for name in (*SIZES, "algorithm", "mode", "type"))
@@ -38,7 +38,7 @@ _PLACEHOLDER = {"x-amz-sdk-checksum-algorithm": "CRC32", "x-amz-checksum-crc32":
 
 @dataclass(frozen=True, slots=True)
 class Checksum:
-    """value: base64, with `-` and the number of parts behind it for a composite one."""
+    """A checksum. The value is in base64; that of a composite checksum ends in `-` and the number of parts."""
 
     algorithm: str
     value: str
@@ -50,26 +50,27 @@ class Checksum:
 
     @property
     def headers(self) -> dict[str, str]:
-        """Of an answer."""
+        """The response headers that report this checksum."""
         return {HEADER + self.algorithm: self.value, f"{HEADER}type": self.type}
 
     @property
     def element(self) -> str:
-        """The name of its element in documents."""
+        """The name of this checksum's XML element."""
         return f"Checksum{self.algorithm.upper()}"
 
     @classmethod
     def load(cls, text: str) -> Checksum | None:
-        """From the object's system metadata."""
+        """Parses a checksum from an object's system metadata. Returns None if the text holds none."""
         first, parameters = split(text)
         algorithm, _, value = first.partition("=")
         return cls(algorithm, value, parameters.get("type", FULL_OBJECT)) if algorithm in SIZES and value else None
 
 
 def declared(environ: Mapping[str, Any], *, has_trailer: bool) -> tuple[Checksum | None, str | None]:
-    """The checksum in a request's headers and the algorithm of the one in its trailer; at most one of them is set.
+    """Returns the checksum in a request's headers and the algorithm of its trailing checksum. At most one is set.
 
-    has_trailer: whether x-amz-content-sha256 selects a framing with trailers.
+    has_trailer: Whether x-amz-content-sha256 selects a framing with trailers.
+
     Raises S3Error if the request declares a checksum that could not be verified.
     """
     checksum, trailing = stated(environ), announced(environ)
@@ -104,7 +105,7 @@ def _is_unknown_checksum(key: str) -> bool:
 
 
 def drop_placeholder(environ: MutableMapping[str, Any], query: Mapping[str, str]) -> None:
-    """Remove the checksum that the JavaScript SDK puts into a presigned upload URL by default.
+    """Removes the checksum that the JavaScript SDK puts into a presigned upload URL by default.
 
     The SDK has no body when it signs, so it signs the CRC32 of zero bytes. Verifying that value would refuse every
     upload to such a URL. Any other checksum in a URL is verified.
@@ -116,9 +117,11 @@ def drop_placeholder(environ: MutableMapping[str, Any], query: Mapping[str, str]
 
 
 def in_trailers(trailers: Mapping[str, str], algorithm: str | None) -> Checksum | None:
-    """The checksum in the trailers of a body. algorithm: the one that x-amz-trailer announced, if any.
+    """Returns the checksum in the trailers of a body.
 
-    Raises S3Error if that checksum is missing or malformed, or if the trailers have another one.
+    algorithm: The algorithm that x-amz-trailer announced, if any.
+
+    Raises S3Error if that checksum is missing or malformed, or if the trailers have a different one.
     """
     expected = None if algorithm is None else HEADER + algorithm
     for name in trailers:
@@ -132,7 +135,7 @@ def in_trailers(trailers: Mapping[str, str], algorithm: str | None) -> Checksum 
 
 
 def stated(environ: Mapping[str, Any]) -> Checksum | None:
-    """The checksum in the headers of a request. Raises S3Error for two, or one that cannot be."""
+    """Returns the checksum in a request's headers. Raises S3Error if it is malformed or there are several."""
     found = [Checksum(name, environ[key]) for name, key in _HEADERS.items() if key in environ]
     if not found:
         return None
@@ -143,7 +146,7 @@ def stated(environ: Mapping[str, Any]) -> Checksum | None:
 
 
 def announced(environ: Mapping[str, Any]) -> str | None:
-    """The algorithm of the checksum that is to come at the end of the body. Raises S3Error."""
+    """Returns the algorithm of the checksum that x-amz-trailer announces. Raises S3Error."""
     trailer: str = environ.get("HTTP_X_AMZ_TRAILER", "").strip().lower()
     if not trailer:
         return None
@@ -154,7 +157,7 @@ def announced(environ: Mapping[str, Any]) -> str | None:
 
 
 def check_value(algorithm: str, value: str) -> None:
-    """Raises S3Error unless a value can be one of this algorithm."""
+    """Raises S3Error unless the value is base64 and has the algorithm's digest size."""
     try:
         size = len(b64decode(value, validate=True))
     except (NotBase64, ValueError):
@@ -164,7 +167,7 @@ def check_value(algorithm: str, value: str) -> None:
 
 
 def is_chosen(stored: str) -> bool:
-    """Whether an object has a checksum that a client asked for. stored: of its system metadata."""
+    """Returns whether the stored text holds a checksum that a client requested."""
     return stored != "" and not stored.endswith(NOT_CHOSEN)
 
 
@@ -173,12 +176,12 @@ def text(digest: bytes) -> str:
 
 
 def md5_of_header(environ: Mapping[str, Any]) -> str | None:
-    """Content-MD5 in hex, as an ETag; None where the client says nothing. Raises S3Error."""
-    said = environ.get("HTTP_CONTENT_MD5")
-    if said is None:
+    """Returns Content-MD5 in hex, like an ETag, or None if the header is absent. Raises S3Error."""
+    value = environ.get("HTTP_CONTENT_MD5")
+    if value is None:
         return None
     try:
-        digest = b64decode(said, validate=True)
+        digest = b64decode(value, validate=True)
     except (NotBase64, ValueError):
         digest = b""
     if len(digest) != 16:

@@ -1,8 +1,8 @@
-"""If-Match and If-None-Match of a write: about the object that it would replace.
+"""The If-Match and If-None-Match preconditions of a write, which refer to the object that it would replace.
 
-They are looked at before the body is taken, so that a refusal costs nobody a transfer, and again when it has come
-whole: the proxy stores it only if no other write comes between (proxy/compare.py), which sees to `If-None-Match: *` by
-itself.
+They are checked before the body is read, so that a refusal wastes no transfer, and again when the whole body has
+arrived. The proxy then stores the object only if no other write intervenes (proxy/consistency/conditional_write.py).
+The proxy handles `If-None-Match: *` by itself.
 """
 
 from __future__ import annotations
@@ -22,21 +22,22 @@ Facts = Mapping[str, object]
 
 
 class Condition:
-    """What has to hold of the object that a write is about."""
+    """A requirement on the current state of the object that a write targets."""
 
     __slots__ = ()
 
     def check(self) -> None:
-        """Before the write. Raises S3Error when it does not hold, nor by a write that may still come to light."""
+        """Checks the precondition before the write. Raises S3Error if it fails even after in-doubt writes are
+        resolved."""
         if self.refusal() is not None:
             self.judge({SETTLES: True})
 
     def judge(self, facts: Facts) -> None:
-        """Raises S3Error when it does not hold now. facts: for the read that finds out."""
+        """Raises S3Error if the precondition fails now. facts holds environ entries for the read that checks it."""
         raise NotImplementedError
 
     def refusal(self) -> Response | None:
-        """For http.environ.CONDITION."""
+        """Returns a response that refuses the write, or None. This is the callback for environ.CONDITION."""
         try:
             self.judge({})
         except S3Error as error:
@@ -46,7 +47,7 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class WriteCondition(Condition):
-    """match, none_match: tags without quotes, None where the client did not ask."""
+    """If-Match and If-None-Match. Each field holds unquoted entity tags, or None if the header is absent."""
 
     call: Call
     match: tuple[str, ...] | None
@@ -54,7 +55,7 @@ class WriteCondition(Condition):
 
     @classmethod
     def of(cls, call: Call) -> WriteCondition | None:
-        """None for a write that has none, or one that the proxy sees to."""
+        """Returns the request's precondition, or None if it has none or the proxy handles it."""
         match, none_match = call.environ.get("HTTP_IF_MATCH"), call.environ.get("HTTP_IF_NONE_MATCH")
         if match is None and none_match in (None, "*"):
             return None
@@ -76,12 +77,12 @@ class WriteCondition(Condition):
 
 
 def _current_etag(call: Call, facts: Facts) -> str | None:
-    """Of the object that the call is about; None where there is none. Raises S3Error."""
-    answer = call.ask("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
-    if answer.status == HTTPStatus.NOT_FOUND:
-        answer.discard()
+    """Returns the ETag of the call's object, or None if the object does not exist. Raises S3Error."""
+    response = call.ask("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
+    if response.status == HTTPStatus.NOT_FOUND:
+        response.discard()
         return None
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
-    return etags.etag_of(answer.headers)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return etags.etag_of(response.headers)

@@ -1,13 +1,13 @@
-"""Control characters in a request's XML.
+"""Support for control characters in a request's XML.
 
-A key may have any character, and clients name such keys in documents. XML 1.0 has no way to say most control
-characters, neither as they are nor as references (&#x1;), and parsers refuse them. So others stand for them while a
-document is read:
+A key may contain any character, and clients put such keys into documents. XML 1.0 cannot represent most control
+characters, either literally or as references (&#x1;), and parsers refuse them. They are therefore replaced by
+substitutes while a document is parsed:
 
-    stand_in(body)       before it is parsed
-    meant(text)          what an element of it says
+    substitute(body)     before the document is parsed
+    restore(text)        on the text of an element
 
-Unicode keeps U+FDD0 to U+FDEF, as many as there are control characters, for uses like this one.
+The substitutes are U+FDD0 to U+FDEF, 32 code points that Unicode reserves for such internal uses.
 """
 
 from __future__ import annotations
@@ -29,10 +29,12 @@ _HAS_STAND_INS = re.compile(rb"\xef\xb7[\x90-\xaf]|&#(?:x0*fd[de]|0*6(?:49|500))
 
 
 def stand_in(body: bytes) -> bytes:
-    """The document without control characters; the same object where there are none. Raises S3Error for one that has
-    both these and what would stand for them."""
+    """Returns the document with its control characters substituted, or the same object if it has none.
+
+    Raises S3Error if the document contains both control characters and substitutes.
+    """
     if b"\0" in body:
-        return body  # In UTF-16 every letter has such a byte.
+        return body  # The document may be UTF-16, in which every ASCII letter has a NUL byte.
     pieces, turns = [], Turns()
     has_controls = has_stand_ins = False
     for piece in _slices(body):
@@ -53,7 +55,7 @@ def meant(text: str) -> str:
 
 
 def _slices(body: bytes) -> Iterator[bytes]:
-    """Each slice but the last ends before a `&` or a `<`, so that no reference or character is cut in two."""
+    """Yields slices that end before a `&` or a `<`, so that no reference or character is cut in two."""
     start = 0
     while start < len(body):
         boundary = _BOUNDARY.search(body, start + _SLICE_BYTES)

@@ -1,5 +1,4 @@
-"""CopyObject: a PUT whose body is another object's. The Storage API copies, with the rights of who asks on both
-sides."""
+"""CopyObject. The Swift API performs the copy, with the client's permissions on both the source and the target."""
 
 from __future__ import annotations
 
@@ -28,7 +27,7 @@ from objstore.wire.object_read import ETAG_IS_AT
 
 SOURCE_HEADER = "HTTP_X_AMZ_COPY_SOURCE"
 COPY_BYTES_MAX = 5 << 30
-"""Larger ones are copied in parts."""
+"""Larger objects must be copied in parts."""
 VERSION_ID = "x-object-version-id"
 _CONDITIONS = {
     "HTTP_X_AMZ_COPY_SOURCE_IF_MATCH": "if-match",
@@ -41,7 +40,7 @@ _TRIES = 3
 
 @dataclass(frozen=True, slots=True)
 class CopySource:
-    """An object that a copy reads. version: None for the current one."""
+    """The object that a copy reads. A version of None selects the current one."""
 
     account: str
     bucket: str
@@ -50,7 +49,7 @@ class CopySource:
 
     @classmethod
     def of(cls, call: Call) -> CopySource:
-        """From x-amz-copy-source: [/]bucket/key[?versionId=…], encoded as in a query. Raises S3Error."""
+        """Parses x-amz-copy-source, which is [/]bucket/key[?versionId=…], encoded as in a query. Raises S3Error."""
         bucket, key, version = parse_copy_source(call.environ[SOURCE_HEADER])
         if not bucket or not key or version == "":
             raise S3Error(
@@ -69,37 +68,37 @@ class CopySource:
         return "" if self.version is None else f"version-id={quote(self.version, safe='')}"
 
     def head(self, call: Call) -> Mapping[str, str]:
-        """What the source is, once the client's conditions about it hold. Raises S3Error."""
+        """Returns the source's headers. Raises S3Error if the source is missing or a precondition on it fails."""
         conditions = {name: call.environ[key] for key, name in _CONDITIONS.items() if key in call.environ}
         if "if-match" in conditions:
-            conditions.pop("if-unmodified-since", None)  # No date counts beside it.
+            conditions.pop("if-unmodified-since", None)  # If-Match overrides the date.
         if conditions:
             conditions[ETAG_IS_AT] = etags.STORED
         head = partial(call.ask, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query)
-        answer = conditional_read(lambda headers: head(headers=headers), conditions)
-        answer.discard()
-        if answer.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
+        response = conditional_read(lambda headers: head(headers=headers), conditions)
+        response.discard()
+        if response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
             raise S3Error("PreconditionFailed", "A precondition on the copy source is not met.")
-        if answer.status == HTTPStatus.NOT_FOUND:
+        if response.status == HTTPStatus.NOT_FOUND:
             code = "NoSuchKey" if self.version is None else "NoSuchVersion"
             raise S3Error(code, fields={"Key": self.key})
-        if not answer.is_success:
-            raise call.failure(answer)
-        return answer.headers
+        if not response.is_success:
+            raise call.failure(response)
+        return response.headers
 
 
 def copy(call: Call) -> Response:
-    """Of a PUT that names a source."""
+    """Handles a PUT that has x-amz-copy-source."""
     source = CopySource.of(call)
     replaces = _directive(call) == "REPLACE"
     is_same = (source.account, source.bucket, source.key) == (call.account, call.bucket, call.key)
     if is_same and source.version is None and not replaces and "HTTP_X_AMZ_STORAGE_CLASS" not in call.environ:
         why = "To copy an object to itself, replace its metadata (x-amz-metadata-directive: REPLACE)."
         raise S3Error("InvalidRequest", why)
-    return patient(call.environ, lambda: _finished(call, source, replaces=replaces))
+    return patient(call.environ, lambda: _run_copy(call, source, replaces=replaces))
 
 
-def _finished(call: Call, source: CopySource, *, replaces: bool) -> Response:
+def _run_copy(call: Call, source: CopySource, *, replaces: bool) -> Response:
     condition = WriteCondition.of(call)
     if condition is not None:
         condition.check()
@@ -108,19 +107,24 @@ def _finished(call: Call, source: CopySource, *, replaces: bool) -> Response:
         if int(found.get("content-length", "0")) > COPY_BYTES_MAX:
             raise S3Error("InvalidRequest", "The source is larger than 5 GiB. Copy it in parts with UploadPartCopy.")
         checksum = _checksum_of_copy(call, source, found)
-        answer = _copied(call, source, found, checksum, condition, replaces=replaces)
-        if answer.status != HTTPStatus.PRECONDITION_FAILED or condition is not None:
+        response = _send_copy(call, source, found, checksum, condition, replaces=replaces)
+        if response.status != HTTPStatus.PRECONDITION_FAILED or condition is not None:
             break
-        answer.discard()  # Somebody has replaced the source since it was looked at.
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
-    return _answer(call, source, found, answer, checksum)
+        response.discard()  # The source was replaced after its HEAD.
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return _response(call, source, found, response, checksum)
 
 
 def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) -> Checksum | None:
-    """The source's checksum, unless x-amz-checksum-algorithm asks for another one. That one is computed by reading the
-    source once more. found: the headers of the source. Raises S3Error."""
+    """Returns the checksum for the copy. Raises S3Error.
+
+    This is the source's checksum, unless x-amz-checksum-algorithm requests a different one, which is computed by
+    reading the source once more.
+
+    found: The headers of the source.
+    """
     stored = Checksum.load(found.get(checksums.STORED, ""))
     algorithm = call.environ.get("HTTP_X_AMZ_CHECKSUM_ALGORITHM", "").lower()
     if not algorithm or (stored is not None and (stored.algorithm, stored.type) == (algorithm, checksums.FULL_OBJECT)):
@@ -145,7 +149,7 @@ def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) 
     return Checksum(algorithm, checksums.text(hasher.digest()))
 
 
-def _copied(
+def _send_copy(
     call: Call,
     source: CopySource,
     found: Mapping[str, str],
@@ -154,7 +158,7 @@ def _copied(
     *,
     replaces: bool,
 ) -> SubResponse:
-    """The copy of the very object that was looked at."""
+    """Copies the source, provided that it still has the ETag in found."""
     headers = stored_headers(call.environ) if replaces else {"CONTENT_TYPE": ""}
     headers |= new_object_headers(call)
     headers["HTTP_X_COPY_FROM"] = quoted(f"{source.bucket}/{source.key}")
@@ -165,22 +169,22 @@ def _copied(
         headers["HTTP_X_FRESH_METADATA"] = "true"
     if checksum is not None and checksum.type == checksums.FULL_OBJECT:
         headers[checksums.STORED_KEY] = checksum.stored
-    answer = call.forward("PUT", query=source.query, headers=headers, condition=condition)
-    if answer.is_success:
+    response = call.forward("PUT", query=source.query, headers=headers, condition=condition)
+    if response.is_success:
         claim_for_upload(call, headers)
-    return answer
+    return response
 
 
-def _answer(
-    call: Call, source: CopySource, found: Mapping[str, str], answer: SubResponse, checksum: Checksum | None
+def _response(
+    call: Call, source: CopySource, found: Mapping[str, str], response: SubResponse, checksum: Checksum | None
 ) -> Response:
-    inner = answer.headers
+    inner = response.headers
     headers = {"content-type": "application/xml", **written_version(inner)}
     if VERSION_ID in found:
         headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
     content: list[tuple[str, Content]] = [
         ("LastModified", shown_time(modified(inner).isoformat)),
-        # None of a long copy that was not made, because a newer object of that name was there first.
+        # The response has no ETag if a long copy was skipped because a newer object of that name exists.
         ("ETag", '"{}"'.format((inner.get("etag") or found["etag"]).strip('"'))),
     ]
     if checksum is not None and checksum.type == checksums.FULL_OBJECT:
@@ -189,7 +193,7 @@ def _answer(
 
 
 def _directive(call: Call) -> str:
-    said: str = call.environ.get("HTTP_X_AMZ_METADATA_DIRECTIVE", "COPY")
-    if said not in ("COPY", "REPLACE"):
+    directive: str = call.environ.get("HTTP_X_AMZ_METADATA_DIRECTIVE", "COPY")
+    if directive not in ("COPY", "REPLACE"):
         raise S3Error("InvalidArgument", "x-amz-metadata-directive must be COPY or REPLACE.")
-    return said
+    return directive

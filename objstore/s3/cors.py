@@ -1,7 +1,7 @@
-"""CORS for pages that use S3 from a browser: PutBucketCors, GetBucketCors, DeleteBucketCors, and what browsers hear:
-before a request (a preflight) and with its answer. The rules: core/cors_rules.
+"""CORS for the S3 API: PutBucketCors, GetBucketCors, DeleteBucketCors, preflight requests and response headers.
 
-Requests of the Storage API have CORS headers of their own, by the container's metadata (proxy/cors).
+The rules are in s3/protocol/cors_rules.py. Requests of the Swift API get their CORS headers from the container's
+metadata instead (proxy/handlers/cors.py).
 """
 
 from __future__ import annotations
@@ -72,8 +72,10 @@ def _shown(rule: CorsRule) -> list[tuple[str, Content]]:
 
 
 def preflight(call: Call, account: str | None) -> Response:
-    """OPTIONS: whether the page's own request would be allowed. Nobody signs it. account: of whoever signed the URL, as
-    the URL says, whose containers are buckets of that name; None for a plain one."""
+    """Handles OPTIONS, which is never signed and reports whether the actual request would be allowed.
+
+    account: The account that a presigned URL names, whose own containers take precedence. None for other URLs.
+    """
     origin, method = call.header("origin"), call.header("access-control-request-method")
     if not origin:
         raise S3Error("BadRequest", "A preflight request requires an Origin header.")
@@ -93,7 +95,7 @@ def preflight(call: Call, account: str | None) -> Response:
 
 
 def with_cors_headers(call: Call, operation: Callable[[Call], Response]) -> Response:
-    """The answer to a page's request, with what lets the page read it, be it an error. Raises S3Error."""
+    """Runs the operation and adds the CORS headers to its response, or to the S3Error that it raises."""
     try:
         response = operation(call)
     except S3Error as error:

@@ -1,4 +1,4 @@
-"""DeleteObject and DeleteObjects. Objects and versions go by remove(), whichever of them asks for it."""
+"""DeleteObject and DeleteObjects. Both delete objects and versions through remove()."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Condition:
         return (self.etag, self.size, self.modified) != (None, None, None)
 
     def check(self, headers: Mapping[str, str]) -> None:
-        """headers: of a response about the version. Raises S3Error."""
+        """Checks the conditions against the response headers of a version. Raises S3Error."""
         self.compare(etags.etag_of(headers), int(headers.get("content-length", "0")), lambda: modified(headers))
 
     def compare(self, etag: str | None, size_bytes: int, written: Callable[[], Timestamp]) -> None:
@@ -51,13 +51,13 @@ class Condition:
             raise S3Error("PreconditionFailed", fields={"Condition": "If-Match"})
         if self.size is not None and _size(self.size) != size_bytes:
             raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-size"})
-        if self.modified is not None and _moment(self.modified).timestamp() != written().ticks // TICKS_PER_SECOND:
+        if self.modified is not None and _parse_time(self.modified).timestamp() != written().ticks // TICKS_PER_SECOND:
             raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-last-modified-time"})
 
 
 @dataclass(frozen=True, slots=True)
 class Doomed:
-    """What is to go. version_id: None for what is current."""
+    """An object or version to delete. A version_id of None selects the current version."""
 
     key: str
     version_id: str | None
@@ -66,36 +66,43 @@ class Doomed:
 
 @dataclass(frozen=True, slots=True)
 class Removed:
-    """version_id: of the version or marker that went, or of the marker that was made; '' where no versions are kept."""
+    """The result of a deletion.
+
+    version_id: The id of the removed version or marker, or of the new marker. It is '' in an unversioned bucket.
+    """
 
     version_id: str
     is_marker: bool
 
 
 def remove(call: Call, doomed: Doomed) -> Removed:
-    """Raises S3Error."""
+    """Deletes one object or version if its conditions hold. Raises S3Error."""
     query = query_of_version(doomed.version_id)
     condition = _Guard(call, doomed) if doomed.condition.is_any else None
     if condition is not None:
         replace(condition, sees_markers=True).check()
     if call.target.key is None:
         facts = {CONDITION: condition.refusal} if condition is not None else None
-        answer = call.ask("DELETE", key=doomed.key, query=query, facts=facts)
+        response = call.ask("DELETE", key=doomed.key, query=query, facts=facts)
     else:
-        answer = call.forward("DELETE", query=query, condition=condition)
-    # What is not there counts as removed; so does what somebody has replaced in the meantime, if any of it was meant.
-    is_gone = answer.status == HTTPStatus.NOT_FOUND and doomed.condition.etag is None
-    is_replaced = answer.status == HTTPStatus.CONFLICT and condition is None
-    if not (answer.is_success or is_gone or is_replaced):
-        raise call.failure(answer)
-    answer.discard()
-    headers = answer.headers
+        response = call.forward("DELETE", query=query, condition=condition)
+    # A missing object counts as deleted unless an ETag was required. An object that was replaced concurrently counts as
+    # deleted if the request has no condition.
+    is_gone = response.status == HTTPStatus.NOT_FOUND and doomed.condition.etag is None
+    is_replaced = response.status == HTTPStatus.CONFLICT and condition is None
+    if not (response.is_success or is_gone or is_replaced):
+        raise call.failure(response)
+    response.discard()
+    headers = response.headers
     return Removed(headers.get(VERSION_ID, ""), DELETE_MARKER in headers)
 
 
 @dataclass(frozen=True, slots=True)
 class _Guard(conditions.Condition):
-    """sees_markers: False for the check at commit time, when this deletion may have stored its own marker."""
+    """The precondition of a deletion.
+
+    sees_markers: False for the check at commit time, when this deletion may have stored its own marker.
+    """
 
     call: Call
     doomed: Doomed
@@ -104,37 +111,37 @@ class _Guard(conditions.Condition):
     def judge(self, facts: conditions.Facts) -> None:
         condition, version_id = self.doomed.condition, self.doomed.version_id
         if version_id is None:
-            self._judge(condition, None, facts)
+            self._check_version(condition, None, facts)
         else:
-            self._judge(Condition(etag=condition.etag), None, facts)
-            self._judge(replace(condition, etag=None), version_id, facts)
+            self._check_version(Condition(etag=condition.etag), None, facts)
+            self._check_version(replace(condition, etag=None), version_id, facts)
 
-    def _judge(self, condition: Condition, version_id: str | None, facts: conditions.Facts) -> None:
+    def _check_version(self, condition: Condition, version_id: str | None, facts: conditions.Facts) -> None:
         if not condition.is_any:
             return
         call, key = self.call, self.doomed.key
         query = query_of_version(version_id)
-        answer = call.ask("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
-        answer.discard()
-        if answer.is_success:
-            condition.check(answer.headers)
-        elif answer.status != HTTPStatus.NOT_FOUND:
-            raise call.failure(answer)
-        elif self.sees_markers and DELETE_MARKER in answer.headers:
-            condition.compare(None, 0, lambda: written_at(call, key, answer.headers[VERSION_ID]))
+        response = call.ask("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
+        response.discard()
+        if response.is_success:
+            condition.check(response.headers)
+        elif response.status != HTTPStatus.NOT_FOUND:
+            raise call.failure(response)
+        elif self.sees_markers and DELETE_MARKER in response.headers:
+            condition.compare(None, 0, lambda: written_at(call, key, response.headers[VERSION_ID]))
         elif condition.etag is not None:
             raise S3Error("NoSuchKey", fields={"Key": key})
 
 
 def _size(text: str) -> int:
-    """Raises S3Error."""
+    """Parses the size in a condition. Raises S3Error."""
     if not (text.isascii() and text.isdigit() and len(text) <= _SIZE_DIGITS_MAX):
         raise S3Error("InvalidArgument", f"The size in a condition must be a number of bytes, not {text[:64]!r}.")
     return int(text)
 
 
-def _moment(text: str) -> datetime:
-    """Of an HTTP date or an ISO one, in whole seconds. Raises S3Error."""
+def _parse_time(text: str) -> datetime:
+    """Parses an HTTP date or an ISO 8601 date, truncated to whole seconds. Raises S3Error."""
     try:
         found = datetime.fromisoformat(text) if text[:1].isdigit() else parsedate_to_datetime(text)
     except ValueError:
@@ -157,7 +164,7 @@ def delete(call: Call) -> Response:
     return Response(HTTPStatus.NO_CONTENT, headers)
 
 
-# Many
+# DeleteObjects
 
 
 def delete_many(call: Call) -> Response:
@@ -171,27 +178,27 @@ def delete_many(call: Call) -> Response:
     most = call.settings.max_multi_delete_objects
     if not 1 <= len(named) <= most:
         raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
-    doomed = [_doomed(each, has_controls=readable is not body) for each in named]
-    call.account_of(call.bucket)  # Where there is no such bucket, that is an error of the request.
+    targets = [_parse_target(each, has_controls=readable is not body) for each in named]
+    call.account_of(call.bucket)  # A missing bucket fails the whole request.
     outcomes: dict[int, Removed | S3Error] = {}
 
-    def remove_in_turn(places: Sequence[int]) -> None:
-        for place in places:
-            outcomes[place] = _outcome(call, doomed[place])
+    def remove_in_turn(positions: Sequence[int]) -> None:
+        for position in positions:
+            outcomes[position] = _outcome(call, targets[position])
 
-    several(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(doomed))
+    several(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
     is_quiet = (text_in(request, "Quiet") or "").lower() == "true"
     content = [
-        _shown(each, outcomes[place])
-        for place, each in enumerate(doomed)
-        if isinstance(outcomes[place], S3Error) or not is_quiet
+        _shown(each, outcomes[position])
+        for position, each in enumerate(targets)
+        if isinstance(outcomes[position], S3Error) or not is_quiet
     ]
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("DeleteResult", content))
 
 
-def _doomed(element: Element, *, has_controls: bool) -> Doomed:
-    """Raises S3Error."""
-    key = element.findtext("Key", "")  # With its white space.
+def _parse_target(element: Element, *, has_controls: bool) -> Doomed:
+    """Parses an Object element. Raises S3Error."""
+    key = element.findtext("Key", "")  # White space is part of the key.
     if not key:
         raise S3Error("MalformedXML", "Every Object element must have a Key.")
     condition = Condition(text_in(element, "ETag"), text_in(element, "Size"), text_in(element, "LastModifiedTime"))
@@ -200,33 +207,35 @@ def _doomed(element: Element, *, has_controls: bool) -> Doomed:
     )
 
 
-def _by_key(doomed: Sequence[Doomed]) -> list[list[int]]:
-    """Their places in the request. What concerns one object is done in turn, its oldest version first: so none becomes
-    current only to go next."""
-    groups: dict[str, list[int]] = {}
-    for place, each in enumerate(doomed):
-        groups.setdefault(each.key, []).append(place)
+def _by_key(targets: Sequence[Doomed]) -> list[list[int]]:
+    """Groups the positions of the targets by key, oldest version first.
 
-    def age(place: int) -> tuple[bool, str]:
-        version = doomed[place].version_id
+    Each group is deleted sequentially, so that no version becomes current only to be deleted next.
+    """
+    groups: dict[str, list[int]] = {}
+    for position, each in enumerate(targets):
+        groups.setdefault(each.key, []).append(position)
+
+    def age(position: int) -> tuple[bool, str]:
+        version = targets[position].version_id
         return version is None, version or ""
 
     return [sorted(group, key=age) for group in groups.values()]
 
 
-def _outcome(call: Call, doomed: Doomed) -> Removed | S3Error:
+def _outcome(call: Call, target: Doomed) -> Removed | S3Error:
     try:
-        if len(doomed.key.encode()) > KEY_BYTES_MAX:
+        if len(target.key.encode()) > KEY_BYTES_MAX:
             raise S3Error("KeyTooLongError")
-        return remove(call, doomed)
+        return remove(call, target)
     except S3Error as error:
         return error
 
 
-def _shown(doomed: Doomed, outcome: Removed | S3Error) -> tuple[str, Content]:
-    content: list[tuple[str, Content]] = [("Key", doomed.key)]
-    if doomed.version_id is not None:
-        content.append(("VersionId", doomed.version_id))
+def _shown(target: Doomed, outcome: Removed | S3Error) -> tuple[str, Content]:
+    content: list[tuple[str, Content]] = [("Key", target.key)]
+    if target.version_id is not None:
+        content.append(("VersionId", target.version_id))
     if isinstance(outcome, S3Error):
         return "Error", [*content, ("Code", outcome.code), ("Message", outcome.message)]
     if outcome.is_marker:

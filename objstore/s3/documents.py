@@ -1,14 +1,13 @@
-"""The XML of S3: documents written from plain values, and read into elements without namespaces.
+"""S3's XML documents: written from plain values, and parsed into elements without namespaces.
 
     document("LocationConstraint", "eu-west-1")
-    document("ListAllMyBucketsResult", [("Owner", [("ID", "test")]), ("Buckets", [("Bucket", [...]), ("Bucket",
-    [...])])])
+    document("ListAllMyBucketsResult", [("Owner", [("ID", "test")]), ("Buckets", [("Bucket", [...])])])
 
-Text is escaped here. What XML 1.0 cannot hold (a key may have any character) becomes U+FFFD, so that a document always
-parses; clients that want to read such keys ask for encoding-type=url.
+Text is escaped here. A key may contain characters that XML 1.0 cannot represent. These become U+FFFD, so that every
+document parses. Clients that need such keys request encoding-type=url.
 
-Anonymous clients can send documents, so reading one takes time and memory in proportion to its size, within the limits
-below, and other requests run between its slices.
+Anonymous clients can send documents, so parsing takes time and memory in proportion to the size, within the limits
+below. The parser yields to other requests between slices.
 """
 
 from __future__ import annotations
@@ -25,16 +24,16 @@ from objstore.s3.errors import S3Error
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 BODY_BYTES_MAX = 8 << 20
-"""Of a request: 10,000 parts with checksums, or 1,000 long names, need two to three."""
+"""The limit for a request body. 10,000 parts with checksums, or 1,000 long names, need two to three MiB."""
 NODES_MAX = 125_000
-"""Elements and attributes of a request. 10,000 parts with five checksums each have 80,000."""
+"""The limit for elements and attributes in a request. 10,000 parts with five checksums each have 80,000."""
 DEPTH_MAX = 32
 """The deepest document of S3 has fewer than ten levels."""
 TEXT_CHARACTERS_MAX = 4096
-"""Of a name, or of the text between two tags. The longest values are keys, which have 1,024 bytes."""
+"""The limit for a name or for the text between two tags. The longest values are keys, which have 1,024 bytes."""
 _SLICE_BYTES = 16 << 10
 _MARKUP_BYTES_MAX = 64 << 10
-"""Of one tag or comment. Expat scans an unfinished token again with every slice, and reads a tag in one step."""
+"""The limit for a tag or comment. Expat rescans an unfinished token with every slice, and reads a tag in one step."""
 Content: TypeAlias = "str | int | bool | Sequence[tuple[str, Content]]"
 
 _NEEDS_ESCAPE = re.compile('[&<>"\r\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]')
@@ -43,7 +42,7 @@ _ESCAPES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "\r": "&#13;"
 
 
 def escaped(text: str) -> str:
-    """Text as it stands between tags."""
+    """Returns the text, escaped for use between tags."""
     if _NEEDS_ESCAPE.search(text) is None:
         return text
     for character, escape in _ESCAPES.items():
@@ -57,7 +56,7 @@ def document(root: str, content: Content = "", *, namespace: str = NAMESPACE) ->
 
 
 def element(name: str, content: Content) -> str:
-    """name may have attributes: `Grantee xsi:type="Group"`."""
+    """Renders one element. The name may include attributes, as in `Grantee xsi:type="Group"`."""
     return f"<{name}>{_inner(content)}</{name.partition(' ')[0]}>"
 
 
@@ -72,8 +71,10 @@ def _inner(content: Content) -> str:
 
 
 def parsed(body: bytes, root: str) -> Element:
-    """The root element of a request's document, names without namespaces. Raises S3Error for anything that is no such
-    document: broken, with a DTD or entities, over a limit, or of another root."""
+    """Parses a request body and returns its root element, with namespaces removed from the names.
+
+    Raises S3Error if the document is malformed, has a DTD or entities, exceeds a limit, or has a different root.
+    """
     try:
         found = _Reader().read(body)
     except (expat.ExpatError, ValueError, LookupError):
@@ -84,7 +85,7 @@ def parsed(body: bytes, root: str) -> Element:
 
 
 def text_in(parent: Element, name: str) -> str | None:
-    """The text of a child, without white space around it; None where there is no such child."""
+    """Returns the text of a child element without surrounding white space, or None if there is no such child."""
     child = parent.find(name)
     return None if child is None else (child.text or "").strip()
 

@@ -1,7 +1,7 @@
-"""S3's errors: a code that clients act on, its status, and a message for people. Pure.
+"""S3's errors. Each has a code that clients act on, an HTTP status, and a message for people. The module is pure.
 
-Raise S3Error(CODE, "what was wrong with this request"); the filter makes the answer of it. Codes and statuses are those
-of docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
+An operation raises S3Error(CODE, "explanation"), and the filter turns it into the response. The codes and statuses are
+those of docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
 """
 
 from __future__ import annotations
@@ -84,11 +84,15 @@ CODES: Mapping[str, tuple[int, str]] = {
     "UnresolvableGrantByEmailAddress": (400, "Grants by e-mail address are not supported. Specify the grantee by id."),
     "XAmzContentSHA256Mismatch": (400, "The received body does not match x-amz-content-sha256."),
 }
-"""Status, and what is said when there is nothing better to say."""
+"""The status and the default message of each code."""
 
 
 class S3Error(DomainError):
-    """fields: further elements of the answer, such as Resource. headers: of the answer."""
+    """An error that is reported to an S3 client.
+
+    fields: Further elements of the error document, such as BucketName.
+    headers: Further headers of the response.
+    """
 
     def __init__(
         self,
@@ -97,14 +101,14 @@ class S3Error(DomainError):
         fields: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> None:
-        self.status, usual = CODES[code]
+        self.status, default = CODES[code]
         self.code = code
-        self.message = message or usual
+        self.message = message or default
         self.fields = dict(fields or {})
         self.headers = dict(headers or {})
         super().__init__(f"{code}: {self.message}")
 
 
 def unserved(what: str) -> S3Error:
-    """what: a subresource or header that carries a meaning which nobody here would act on."""
+    """Returns the 501 error for a subresource or header whose meaning this store would otherwise ignore."""
     return S3Error("NotImplemented", f"This store does not support {what}. Nothing was changed.")

@@ -1,8 +1,8 @@
-"""The ETag of an object as S3 clients know it: the MD5 of its body, or else something with a `-` in it. Pure.
+"""ETags as S3 clients expect them: the MD5 of the body, or else a value that contains `-`. The module is pure.
 
-An object made of parts has the one that S3 gives it, `<MD5 of the parts' MD5s>-<their number>`, in its system metadata,
-where Swift's own S3 API keeps it; its rows in listings have it as s3_etag. A large object of the Storage API has an
-ETag of 32 digits that is no MD5 of the body: clients would take it for one, so `-N` stands behind it.
+A multipart object has the ETag `<MD5 of the parts' MD5s>-<number of parts>`. It is kept in system metadata, where
+Swift's own S3 API keeps it, and as s3_etag in listing rows. A large object of the Swift API has an ETag of 32 digits
+that is not the MD5 of its body. Clients would mistake it for one, so `-N` is appended.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ from objstore.wire.object_read import ETAG_IS_AT
 
 STORED = "x-object-sysmeta-s3api-etag"
 _OLD = "x-object-sysmeta-swift3-etag"
-_MADE_UP = "-N"
+_NOT_MD5_SUFFIX = "-N"
 _IS_AT = environ_key(ETAG_IS_AT)
 _CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_RANGE")
 
 
 def etag_of(headers: Mapping[str, str]) -> str:
-    """Without quotes. headers: lower-case names, of an answer about an object."""
+    """Returns an object's unquoted ETag, given its response headers with lower-case names."""
     own = headers.get(STORED) or headers.get(_OLD)
     if own:
         return own.strip('"')
     etag = headers.get("etag", "").strip('"')
-    return etag + _MADE_UP if "x-static-large-object" in headers or "x-object-manifest" in headers else etag
+    return etag + _NOT_MD5_SUFFIX if "x-static-large-object" in headers or "x-object-manifest" in headers else etag
 
 
 def etag_of_row(row: Mapping[str, Any]) -> str:
-    """Without quotes, of an object's row in a listing."""
+    """Returns an object's unquoted ETag, given its row in a listing."""
     text: str = row["hash"]
     if ";" in text:
         text, _, rest = text.partition(";")
@@ -42,24 +42,27 @@ def etag_of_row(row: Mapping[str, Any]) -> str:
         text = text.strip()
     if "s3_etag" in row:
         return str(row["s3_etag"]).strip('"')
-    return str(row["slo_etag"]).strip('"') + _MADE_UP if "slo_etag" in row else text
+    return str(row["slo_etag"]).strip('"') + _NOT_MD5_SUFFIX if "slo_etag" in row else text
 
 
 def part_count(etag: str) -> int:
-    """The number of parts in the ETag of a multipart object; 0 for any other ETag."""
+    """Returns the number of parts in the ETag of a multipart object, or 0 for any other ETag."""
     suffix = etag.partition("-")[2]
     return int(suffix) if suffix.isascii() and suffix.isdigit() else 0
 
 
 def conditions(environ: Environ) -> dict[str, str]:
-    """What makes the conditions of a read S3's; environ keys. If-Match, If-None-Match and If-Range speak of these
-    ETags, and beside If-Match no date counts (RFC 9110, 13.1.4)."""
+    """Returns the environ entries that give a read's preconditions their S3 meaning.
+
+    If-Match, If-None-Match and If-Range refer to the ETags of this module, and If-Match overrides If-Unmodified-Since
+    (RFC 9110, 13.1.4).
+    """
     found = {}
     if "HTTP_IF_MATCH" in environ and "HTTP_IF_UNMODIFIED_SINCE" in environ:
         found["HTTP_IF_UNMODIFIED_SINCE"] = ""
     for key in _CONDITIONS:
         if key in environ:
             found[_IS_AT] = f"{STORED},{_OLD}"
-            if _MADE_UP in environ[key]:
-                found[key] = environ[key].replace(_MADE_UP, "")
+            if _NOT_MD5_SUFFIX in environ[key]:
+                found[key] = environ[key].replace(_NOT_MD5_SUFFIX, "")
     return found

@@ -1,4 +1,4 @@
-"""What a client of S3 reads when something has failed, whatever it was: XML, with a code that it knows."""
+"""Converts any exception into an S3 error response, which is XML with a code that clients know."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ _logger = logging.getLogger("objstore.s3")
 
 
 def failed(environ: Environ, error: Exception) -> Response:
-    """The answer to a request that ended with this error. Logs what nobody expected."""
+    """Returns the response to a request that raised this error. An unexpected error is logged."""
     if isinstance(error, S3Error):
-        return _answer(environ, error)
+        return _response(environ, error)
     if isinstance(error, ClientDisconnected | ClientTooSlow):
-        return _answer(environ, S3Error("RequestTimeout"))
+        return _response(environ, S3Error("RequestTimeout"))
     if isinstance(error, BodyTooLarge):
-        return _answer(environ, S3Error("EntityTooLarge"))
+        return _response(environ, S3Error("EntityTooLarge"))
     if isinstance(error, BadRequest):
-        return _answer(environ, S3Error("InvalidRequest", error.reason))
+        return _response(environ, S3Error("InvalidRequest", error.reason))
     where = environ["REQUEST_METHOD"], environ["PATH_INFO"]
     _logger.error("method=%s path=%r: unexpected error", *where, exc_info=error)
-    return _answer(environ, S3Error("InternalError"))
+    return _response(environ, S3Error("InternalError"))
 
 
-def _answer(environ: Environ, error: S3Error) -> Response:
+def _response(environ: Environ, error: S3Error) -> Response:
     if environ["REQUEST_METHOD"] == "HEAD" or error.status == HTTPStatus.NOT_MODIFIED:
         return Response(error.status, {"content-type": "application/xml", **error.headers})
     content = [

@@ -1,8 +1,8 @@
-"""s3api: the S3 API on the port of the Storage API.
+"""The s3api filter, which serves the S3 API on the same port as the Swift API.
 
-A request is S3's by its signature, by a host name under storage_domain, or, without either, by a path that begins with
-a bucket's name. It is answered here, by requests of the pipeline below, which see the same account,
-containers and objects; every other request passes with a look at its path, but for those about tags (storage_tags.py).
+A request belongs to S3 if it has an S3 signature, a host name under storage_domain, or a path that begins with a bucket
+name. The filter executes it as subrequests to the rest of the pipeline, so both APIs see the same accounts, containers
+and objects. Other requests pass through, by way of sharing.py and swift_tags.py.
 """
 
 from __future__ import annotations
@@ -34,23 +34,24 @@ from objstore.s3.sharing import SwiftSharing
 from objstore.s3.storage_tags import StorageTags
 from objstore.s3.target import bucket_of_host, is_bucket_name, is_taken, target_of
 
-_STORAGE_API = "/v1/"
-_OF_THE_STORAGE_API = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
-"""Headers that only its clients send."""
+_SWIFT_PREFIX = "/v1/"
+_SWIFT_HEADERS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
+"""Headers that only clients of the Swift API send."""
 _NO_ROUTE = title(NO_ROUTE)
 
 
 class S3:
     def __init__(self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None) -> None:
         self._app = app
-        self._others = SwiftSharing(StorageTags(app, settings))
+        self._swift_app = SwiftSharing(StorageTags(app, settings))
         self._settings = settings
         self._clock = clock or SystemClock()
         self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
         self.take_access_keys(())
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
-        """Told while the pipeline is built: those of the auth filters behind this one."""
+        """Receives the access keys of the auth filters behind this one. The loader calls this as it builds the
+        pipeline."""
         self._authentication = Authentication(SeveralAccessKeys(sources), self._settings)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -60,7 +61,7 @@ class S3:
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
         if name is None:
-            return self._others(environ, start_response)
+            return self._swift_app(environ, start_response)
         names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
         # With domain_remap the host may name an account, and the path one of its containers that is a bucket as well.
         may_be_remapped = capabilities.is_registered("domain_remap")
@@ -69,10 +70,10 @@ class S3:
         return self._serve_if_unrouted(environ, start_response)
 
     def _serve_if_unrouted(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        """Handle an anonymous request whose path could name a bucket, but could mean something else.
+        """Handles an anonymous request whose path could name a bucket, but could mean something else.
 
-        Another filter may own the path, or rewrite it by its host name, so the pipeline gets the request first. If it
-        reaches the proxy and matches no route there, the client gets S3's error instead of the Swift API's.
+        Another filter may own the path, or rewrite it by its host name, so the pipeline gets the request first. If the
+        request reaches the proxy and matches no route there, it is handled as an S3 request.
         """
         original = environ.copy()
         is_unrouted = has_returned = False
@@ -82,7 +83,7 @@ class S3:
             is_unrouted = not has_returned and any(name == _NO_ROUTE for name, _ in headers)
             return None if is_unrouted else start_response(status, headers, *exc_info)
 
-        body = self._others(environ, start)
+        body = self._swift_app(environ, start)
         has_returned = True
         if not is_unrouted:
             return body
@@ -94,7 +95,7 @@ class S3:
 
     def _serve(self, environ: Environ, start_response: StartResponse, bucket: str | None) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
-        response = self._answer(environ, bucket)
+        response = self._respond(environ, bucket)
         transaction = environ.get(keys.TRANSACTION_ID, "")
         headers = [(_shown_name(name), value) for name, value in response.headers.items()]
         headers += [("x-amz-request-id", transaction), ("x-amz-id-2", transaction)]
@@ -106,21 +107,21 @@ class S3:
         start_response(status_line(response.status), headers)
         return body
 
-    def _answer(self, environ: Environ, bucket: str | None) -> Response:
+    def _respond(self, environ: Environ, bucket: str | None) -> Response:
         try:
-            return self._carried_out(environ, bucket)
-        except Exception as error:  # The request boundary: a client of S3 reads XML, whatever happens.
+            return self._execute(environ, bucket)
+        except Exception as error:  # This is the request boundary. An S3 client gets XML for every failure.
             return failed(environ, error)
 
-    def _carried_out(self, environ: Environ, bucket: str | None) -> Response:
-        """Raises S3Error."""
+    def _execute(self, environ: Environ, bucket: str | None) -> Response:
+        """Authenticates the request and runs its operation. Raises S3Error."""
         if sts.is_asked(environ):
             return sts.answer(environ, self._authentication, self._clock.now().seconds)
         target = target_of(environ["PATH_INFO"], bucket)
         query = query_of(environ).values
         signed = None
         if environ["REQUEST_METHOD"] == "OPTIONS":
-            # A page may have a signed URL, but that signature is for what comes after this.
+            # The URL may be presigned, but its signature is for the request that follows the preflight.
             call = Call(self._app, environ, target, query, None, None, self._settings)
             return preflight(call, self._authentication.account_named(query))
         if is_signed(environ):
@@ -137,11 +138,11 @@ class S3:
 
 
 def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | None:
-    """The bucket that an unsigned request would name, whether or not it exists. None if it is no request of S3."""
+    """Returns the bucket that an unsigned request would name, existing or not. Returns None if it cannot be for S3."""
     path: str = environ["PATH_INFO"]
-    if bucket_of_host is None and path.startswith(_STORAGE_API):
+    if bucket_of_host is None and path.startswith(_SWIFT_PREFIX):
         return None
-    if any(key in environ for key in _OF_THE_STORAGE_API):
+    if any(key in environ for key in _SWIFT_HEADERS):
         return None
     if bucket_of_host is not None:
         return bucket_of_host if is_bucket_name(bucket_of_host) else None
@@ -151,7 +152,7 @@ def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | Non
 
 @lru_cache(maxsize=4096)
 def _shown_name(name: str) -> str:
-    """The name of a response header as AWS spells it. Some clients compare names case-sensitively."""
+    """Returns the name of a response header as AWS spells it. Some clients compare names case-sensitively."""
     name = lowered(name)
     return name if name.startswith("x-amz-") else "ETag" if name == "etag" else title(name)
 

@@ -1,7 +1,7 @@
-"""ListObjects and ListObjectsV2: a page of a container's listing in S3's XML.
+"""ListObjects and ListObjectsV2, which render a page of a container's listing as S3's XML.
 
-The container server finds the page, wherever in a bucket it begins; here its rows are written once more. That is done
-for a thousand rows at a time, so it makes one string per row and calls as little as it can.
+The container server selects the page, wherever in the bucket it begins. A page has a thousand rows, so this module
+builds one string per row and makes as few calls as possible.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ from objstore.s3.times import shown_time
 
 LISTING_BYTES_MAX = 64 << 20
 _ROWS_MAX = 10_000
-"""Of a page of the Storage API. One more than a client gets is asked for: whether there is more."""
+"""The most rows in a page of the Swift API. One extra row is requested to learn whether the listing is truncated."""
 Encode = Callable[[str], str]
 
 
 def list_objects(call: Call) -> Response:
-    """Both versions: list-type=2 says which."""
+    """Handles both versions of the operation. list-type=2 selects the second."""
     if call.query.get("list-type", "1") == "2":
         return _version_2(call)
     return _version_1(call)
@@ -78,19 +78,19 @@ def _version_2(call: Call) -> Response:
 
 def _marker_of(token: str) -> str:
     try:
-        # validate: what is left out of a token would be a page from somewhere else.
+        # Without validation, invalid characters would be skipped and the token would select a different page.
         return b64decode(token.encode(), b"-_", validate=True).decode()
     except (NotBase64, ValueError):
         raise S3Error("InvalidArgument", "The continuation token is not valid.") from None
 
 
 class Page:
-    """objects and prefixes common to others, each in order. last: the name behind which the next page begins."""
+    """One page of a listing: its objects and its common prefixes, each in order. The next page begins after `last`."""
 
     __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_encoded", "encode")
 
     def __init__(self, listing: str | list[Row], most: int, *, is_encoded: bool) -> None:
-        """listing: its JSON or its rows, of which `most` belong to the page. Raises ValueError."""
+        """Takes the first `most` rows of a listing, which is given as JSON or as rows. Raises ValueError."""
         self.most = most
         self.is_encoded = is_encoded
         self.encode: Encode = quoted if is_encoded else str
@@ -110,11 +110,11 @@ class Page:
 
     @classmethod
     def read(cls, call: Call, marker: str) -> Page:
-        """The page after marker that the client's parameters ask for. Raises S3Error."""
+        """Fetches the page after the marker, as the client's parameters specify it. Raises S3Error."""
         most = limit_of(call, "max-keys", min(call.settings.max_bucket_listing, _ROWS_MAX - 1))
         is_encoded = is_url_encoded(call)
         prefix, delimiter = call.query.get("prefix", ""), call.query.get("delimiter", "")
-        # Asked even where nothing is wanted: whether the client may list, and whether there is a bucket.
+        # The request is sent even for max-keys=0, to check that the bucket exists and the client may list it.
         parameters = {
             "limit": str(max(most, 1) + 1),
             "marker": common_prefix(marker, prefix, delimiter) or marker,
@@ -122,12 +122,12 @@ class Page:
             "delimiter": delimiter,
         }
         query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-        answer = call.ask("GET", query=f"format=json&{query}", facts={keys.TAKES_ROWS: True})
-        if not answer.is_success:
-            raise call.failure(answer)
-        is_text = not isinstance(answer.body, ListingRows)
+        response = call.ask("GET", query=f"format=json&{query}", facts={keys.TAKES_ROWS: True})
+        if not response.is_success:
+            raise call.failure(response)
+        is_text = not isinstance(response.body, ListingRows)
         try:
-            listing = answer.read(LISTING_BYTES_MAX).decode() if is_text else rows_of(answer)
+            listing = response.read(LISTING_BYTES_MAX).decode() if is_text else rows_of(response)
             return cls(listing, most, is_encoded=is_encoded)
         except (ValueError, BodyTooLarge):
             raise S3Error("InternalError") from None
@@ -137,7 +137,7 @@ class Page:
         return len(self.objects.names) + len(self.prefixes)
 
     def answer(self, head: Sequence[tuple[str, Content]], owner: str | None) -> Response:
-        """owner: of the objects, where the client is to see it."""
+        """Renders the page. If owner is given, it is shown as the owner of every object."""
         shown = "" if owner is None else element("Owner", [("ID", owner), ("DisplayName", owner)])
         sizes, etags, names, modified = self.objects
         contents = [
@@ -161,16 +161,17 @@ class Page:
 
 
 def common_prefix(key: str, prefix: str, delimiter: str) -> str:
-    """The common prefix that a listing shows in place of a key; "" for none.
+    """Returns the common prefix that a listing shows in place of a key, or "" if there is none.
 
     S3 lists only the common prefixes that sort after the marker. A marker inside one therefore skips all of it, whereas
-    the Swift API skips only a common prefix that equals the marker."""
+    the Swift API skips only a common prefix that equals the marker.
+    """
     end = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
     return "" if end < 0 else key[: end + len(delimiter)]
 
 
 def limit_of(call: Call, name: str, most: int) -> int:
-    """How much of a list the client wants at once. Raises S3Error."""
+    """Returns the page size in the named query parameter, capped at `most`. Raises S3Error."""
     text = call.query.get(name)
     if text is None or text == "":
         return most
@@ -180,7 +181,7 @@ def limit_of(call: Call, name: str, most: int) -> int:
 
 
 def is_url_encoded(call: Call) -> bool:
-    """Raises S3Error."""
+    """Returns whether the client requests encoding-type=url. Raises S3Error for any other encoding."""
     kind = call.query.get("encoding-type")
     if kind not in (None, "", "url"):
         raise S3Error("InvalidArgument", "The only supported encoding-type is url.", {"ArgumentName": "encoding-type"})

@@ -1,7 +1,7 @@
-"""Headers of objects in both APIs: what an S3 client sends as the Storage API stores it, and back. Pure.
+"""Translates object headers between the S3 API and the Swift API. The module is pure.
 
-x-amz-meta-… is X-Object-Meta-…, an underscore in its name being `=5F` on the way (core/headers). Values are WSGI
-strings.
+x-amz-meta-… corresponds to X-Object-Meta-…, and an underscore in its name is encoded as `=5F` (core/headers.py). Values
+are WSGI strings.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from objstore.s3.errors import S3Error
 
 DEFAULT_TYPE = "binary/octet-stream"
 METADATA_BYTES_MAX = 2048
-"""Names and values together."""
+"""The limit for all names and values together."""
 _S3, _SWIFT = "HTTP_X_AMZ_META_", "HTTP_X_OBJECT_META_"
 _PLAIN = ("HTTP_CACHE_CONTROL", "HTTP_CONTENT_DISPOSITION", "HTTP_CONTENT_LANGUAGE", "HTTP_EXPIRES")
 _SHOWN = frozenset(
@@ -47,7 +47,7 @@ _META = "x-object-meta-"
 
 
 def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
-    """What a PUT or copy says that is kept with the object, as environ keys of the Storage API. Raises S3Error."""
+    """Returns the headers of a PUT or copy that are stored with the object, as Swift environ keys. Raises S3Error."""
     found: dict[str, str] = {"CONTENT_TYPE": environ.get("CONTENT_TYPE") or DEFAULT_TYPE}
     size = 0
     for key, value in environ.items():
@@ -62,7 +62,7 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
         raise S3Error("MetadataTooLarge", fields=fields)
     encoding = environ.get("HTTP_CONTENT_ENCODING")
     if encoding:
-        # How the body travels is no property of the object.
+        # aws-chunked describes the transfer and not the object.
         kept = ",".join(part for part in encoding.split(",") if part.strip().lower() != "aws-chunked").strip(" \t")
         if kept:
             found["HTTP_CONTENT_ENCODING"] = kept
@@ -70,20 +70,25 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
 
 
 def repeated_headers(headers: Mapping[str, str]) -> dict[str, str]:
-    """What a POST of the Storage API has to say again, or the object loses it: its metadata, and a few headers of its
-    own. headers: of an answer about the object, lower-case names."""
+    """Returns the headers that a Swift API POST must repeat so that the object keeps them.
+
+    These are the user metadata and a few standard headers.
+    headers: The object's response headers, with lower-case names.
+    """
     return {name: value for name, value in headers.items() if name in _LOST_BY_POST or name.startswith(_META)}
 
 
 def shown_headers(headers: Mapping[str, str]) -> dict[str, str]:
-    """What an answer of the Storage API about an object says to an S3 client; lower-case names. The ETag is the
-    caller's: which one counts depends on how the object was made."""
+    """Translates an object's Swift response headers into S3's, with lower-case names.
+
+    The caller adds the ETag, which depends on how the object was created.
+    """
     return {_shown_name(name): headers[name] for name in filter(_shown_name, headers)}
 
 
 @lru_cache(maxsize=4096)
 def _shown_name(name: str) -> str:
-    """Empty for a header that is not shown."""
+    """Returns the S3 name of a header, or '' if the header is not shown."""
     if name.startswith(_META):
         return f"x-amz-meta-{name[len(_META) :].replace('=5f', '_')}"
     return name if name in _SHOWN else ""

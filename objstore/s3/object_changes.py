@@ -1,7 +1,7 @@
-"""Changes of what an object says of itself: its tags and its ACL.
+"""Changes to the tags and the ACL of an existing object.
 
-A POST of the Storage API replaces all metadata of an object, so what it has is read first and said again. Of two
-changes at the same moment the later one counts, with what it has read.
+A Swift API POST replaces all of an object's metadata, so the current metadata is read first and sent again. Of two
+concurrent changes the later one wins, with the metadata that it read.
 """
 
 from __future__ import annotations
@@ -15,18 +15,22 @@ from objstore.s3.errors import S3Error
 from objstore.s3.metadata import repeated_headers
 
 _TRIES = 10
-"""How often an object is looked at again that others keep changing."""
+"""The most attempts to change an object that other clients keep changing."""
 
 
 def head_object(call: Call, *, is_newest: bool = False) -> dict[str, str]:
-    """What is stored with the object, or with the version that the client names. is_newest: whatever a single server
-    knows. Raises S3Error."""
-    asked = {"x-newest": "true"} if is_newest else None
-    answer = call.ask("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")), headers=asked)
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
-    return answer.headers
+    """Returns the headers of the object, or of the version that the client names. Raises S3Error.
+
+    is_newest: Use the newest state that any single replica has.
+    """
+    request_headers = {"x-newest": "true"} if is_newest else None
+    response = call.ask(
+        "HEAD", key=call.key, query=query_of_version(call.query.get("versionId")), headers=request_headers
+    )
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return response.headers
 
 
 def change_object(
@@ -36,20 +40,24 @@ def change_object(
     *,
     is_authorized: bool = False,
 ) -> SubResponse:
-    """The answer to the POST. headers: of head_object(). changes: the headers to set, by those that the object has.
-    is_authorized: as of Call.ask. Raises S3Error.
+    """Sends the POST that changes an object, and returns its response. Raises S3Error.
 
-    409 says that somebody has changed the object since this request began, perhaps something else of it: what was
-    wanted is done to that."""
+    headers: The result of head_object().
+    changes: Returns the headers to set, given the object's current headers.
+    is_authorized: As in S3Call.ask().
+
+    A 409 means that another request has changed the object since this one began, possibly in a different header. The
+    change is then applied to the new state.
+    """
     query = query_of_version(call.query.get("versionId"))
     for _ in range(_TRIES):
         sent = {**repeated_headers(headers), **changes(headers)}
-        answer = call.ask("POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized)
-        if answer.status != HTTPStatus.CONFLICT:
+        response = call.ask("POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized)
+        if response.status != HTTPStatus.CONFLICT:
             break
-        answer.discard()
+        response.discard()
         headers = head_object(call, is_newest=True)
-    if answer.status == HTTPStatus.TEMPORARY_REDIRECT:
-        answer.discard()
+    if response.status == HTTPStatus.TEMPORARY_REDIRECT:
+        response.discard()
         raise S3Error("InvalidRequest", "The object is a link. Change the tags or the ACL of its target instead.")
-    return answer
+    return response

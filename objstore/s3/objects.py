@@ -41,7 +41,7 @@ _CLASSES = ("", "STANDARD")
 
 
 def read(call: Call) -> Response:
-    """GET and HEAD."""
+    """Handles GetObject and HeadObject."""
     query = version_query(call)
     part = call.query.get("partNumber")
     if part is not None:
@@ -50,17 +50,17 @@ def read(call: Call) -> Response:
         if "HTTP_RANGE" in call.environ:
             raise S3Error("InvalidRequest", "partNumber cannot be combined with a Range header.")
         query += f"&part-number={part}"
-    asked = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
-    asked |= etags.conditions(call.environ)
+    preconditions = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
+    preconditions |= etags.conditions(call.environ)
     if "," in call.environ.get("HTTP_RANGE", ""):
-        asked["HTTP_RANGE"] = ""  # S3 gives one range at a time, and who asks for several the whole object.
-    answer = conditional_read(lambda headers: call.forward(call.method, query=query, headers=headers), asked)
-    if not answer.is_success and answer.status != HTTPStatus.NOT_MODIFIED:
-        if part is not None and answer.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
-            answer.discard()
+        preconditions["HTTP_RANGE"] = ""  # S3 returns the whole object if a request has several ranges.
+    response = conditional_read(lambda headers: call.forward(call.method, query=query, headers=headers), preconditions)
+    if not response.is_success and response.status != HTTPStatus.NOT_MODIFIED:
+        if part is not None and response.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+            response.discard()
             raise S3Error("InvalidPartNumber")
-        raise call.failure(answer)
-    inner = answer.headers
+        raise call.failure(response)
+    inner = response.headers
     headers = shown_headers(inner)
     headers["last-modified"] = modified(inner).http_date
     headers["etag"] = f'"{etags.etag_of(inner)}"'
@@ -73,20 +73,20 @@ def read(call: Call) -> Response:
     if inner.get(TAGS_HEADER):
         headers["x-amz-tagging-count"] = str(tags.number(inner))
     checksum = Checksum.load(inner.get(checksums.STORED, "")) if "HTTP_X_AMZ_CHECKSUM_MODE" in call.environ else None
-    if checksum is not None and answer.status == HTTPStatus.OK:
+    if checksum is not None and response.status == HTTPStatus.OK:
         headers.update(checksum.headers)
-    elif checksum is not None and part is not None and answer.status == HTTPStatus.PARTIAL_CONTENT:
+    elif checksum is not None and part is not None and response.status == HTTPStatus.PARTIAL_CONTENT:
         headers.update(_checksum_of_part(call, inner, int(part), checksum))
-    status = answer.status
+    status = response.status
     if part is not None and status == HTTPStatus.OK:
-        status = _only_part(part, answer, headers)
+        status = _only_part(part, response, headers)
     if call.query:
         _override(call, headers)
-    return Response(status, headers, answer.body)
+    return Response(status, headers, response.body)
 
 
 def _checksum_of_part(call: Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
-    """The checksum headers for one part: the object's checksum type, and the part's own value if it can be read."""
+    """Returns the checksum headers for a part: the object's checksum type, and the part's value if it can be read."""
     count = etags.part_count(etags.etag_of(inner))
     part = None
     if UPLOAD_ID in inner:
@@ -97,11 +97,13 @@ def _checksum_of_part(call: Call, inner: Mapping[str, str], position: int, whole
     return replace(part.checksum, type=whole.type).headers
 
 
-def _only_part(number: str, answer: SubResponse, headers: dict[str, str]) -> int:
-    """The status of an answer about a part of an object that was not uploaded in parts: it is its first, and only one.
-    Raises S3Error."""
+def _only_part(number: str, response: SubResponse, headers: dict[str, str]) -> int:
+    """Returns the status for a partNumber request on an object that was not uploaded in parts.
+
+    Such an object is its own part 1. Any other number raises S3Error.
+    """
     if int(number) != 1:
-        answer.close()
+        response.close()
         raise S3Error("InvalidPartNumber")
     size = int(headers.get("content-length", "0"))
     headers["x-amz-mp-parts-count"] = "1"
@@ -112,7 +114,7 @@ def _only_part(number: str, answer: SubResponse, headers: dict[str, str]) -> int
 
 
 def check_storage_class(call: Call) -> None:
-    """Raises S3Error."""
+    """Raises S3Error for a storage class other than STANDARD."""
     if call.environ.get("HTTP_X_AMZ_STORAGE_CLASS", "") not in _CLASSES:
         raise S3Error("InvalidStorageClass")
 
@@ -133,24 +135,24 @@ def put(call: Call) -> Response:
     stated = checksums.stated(call.environ)
     if stated is not None:
         headers[checksums.STORED_KEY] = stated.stored
-    answer = call.forward("PUT", headers=headers, has_body=True, condition=condition)
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    response = call.forward("PUT", headers=headers, has_body=True, condition=condition)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     claim_for_upload(call, headers)
-    shown = {"etag": f'"{call.stored_etag(answer, md5)}"', **written_version(answer.headers)}
+    shown = {"etag": f'"{call.stored_etag(response, md5)}"', **written_version(response.headers)}
     if call.payload is not None and call.payload.checksum is not None:
         shown.update(call.payload.checksum.headers)
     return Response(HTTPStatus.OK, shown)
 
 
 def version_query(call: Call) -> str:
-    """The query of the Storage API for the version that the client names. Raises S3Error."""
+    """Returns the Swift API query for the version that the client names. Raises S3Error."""
     return query_of_version(call.query.get("versionId"))
 
 
 def expiration(delete_at: str) -> str:
-    """x-amz-expiration of an object that the Storage API deletes at a moment, in seconds."""
+    """Returns x-amz-expiration for an object with this X-Delete-At, which is in seconds since 1970."""
     moment = Timestamp(int(delete_at) * 100_000).http_date if delete_at.isdigit() else ""
     return f'expiry-date="{moment}", rule-id="X-Delete-At"'
 

@@ -1,8 +1,9 @@
-"""Work that may take minutes, such as a copy of 5 GiB.
+"""Keeps the connection alive during operations that can take minutes, such as a copy of 5 GiB.
 
-What is done within INTERVAL_S is answered as ever. After that the answer begins, so that proxies and clients with short
-patience keep the connection: 200, the head of the document, a blank now and then. What came of it stands in the
-document, be it an error, and SDKs look for one there.
+An operation that finishes within INTERVAL_S gets a normal response. After that the response begins early, so that
+gateways and clients do not time out: status 200, the XML declaration, and then a space at intervals. The document that
+follows holds the result or the error, and SDKs check it for an error.
+
 Source: docs.aws.amazon.com/AmazonS3/latest/API/API_CopyObject.html, and the pages of UploadPartCopy and
 CompleteMultipartUpload.
 """
@@ -21,25 +22,27 @@ from objstore.s3.failures import failed
 
 
 def patient(environ: Environ, work: Callable[[], Response], interval_s: float = INTERVAL_S) -> Response:
-    """The answer that `work` gives, a document, or one that begins before it is there. work: reads nothing of the
-    request's body. Raises what it raises in time."""
+    """Returns the XML response of `work`, or a heartbeat response if `work` takes longer than interval_s.
+
+    `work` must not read the request's body. An exception that it raises within the interval propagates.
+    """
     done = green.Future()
 
     def run() -> None:
         try:
             done.set(work())
-        except Exception as error:  # For whoever waits.
+        except Exception as error:  # The waiting green thread raises it.
             done.fail(error)
 
     def rest() -> bytes:
         try:
-            answer: Response = done.wait()
-        except Exception as error:  # The request boundary: the status has been sent.
-            answer = failed(environ, error)
+            response: Response = done.wait()
+        except Exception as error:  # This is the request boundary, because the status has been sent.
+            response = failed(environ, error)
         finally:
-            task.kill()  # The client has left: like an upload that is cut.
-        assert isinstance(answer.body, bytes)
-        return answer.body.removeprefix(HEAD.encode())
+            task.kill()  # If the client has disconnected, the work is abandoned like an interrupted upload.
+        assert isinstance(response.body, bytes)
+        return response.body.removeprefix(HEAD.encode())
 
     task = green.spawn(run)
     try:
@@ -49,8 +52,8 @@ def patient(environ: Environ, work: Callable[[], Response], interval_s: float = 
     except BaseException:
         task.kill()
         raise
-    if done.is_set:  # Perhaps at the very moment when the time was over.
-        answer: Response = done.wait()
-        return answer
+    if done.is_set:  # The work may have finished just as the wait timed out.
+        response: Response = done.wait()
+        return response
     body = HeartbeatBody(rest, abandon=task.kill, first=HEAD.encode(), interval_s=interval_s)
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)

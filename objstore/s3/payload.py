@@ -1,8 +1,9 @@
-"""The body of a signed request: read as it comes, and right in the end, or nothing is stored.
+"""Verifies the body of an S3 request while it is streamed. An invalid body is never stored.
 
-A client signs the SHA-256 of its body, or sends it in chunks of which each has a signature, or signs none of it; it may
-add a checksum, in a header or behind the body. Payload is the wsgi.input behind all of these: it gives out the object's
-own bytes, and says at the end what was wrong. The proxy asks for that before it commits anything (BEFORE_COMMIT).
+A client signs the SHA-256 of its body, signs each chunk, or leaves the body unsigned. It may add a checksum in a header
+or a trailer. Payload is the wsgi.input for all these cases. It returns the object's own bytes and reports any mismatch
+at the end. The proxy requests that result before it commits anything (BEFORE_COMMIT).
+
 Source: docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and sigv4-streaming-trailers.html.
 """
 
@@ -38,7 +39,7 @@ EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
 
 @dataclass(slots=True)
 class ChunkSigner:
-    """What signs the chunks of a body: each with the signature of the one before. previous: at first the request's."""
+    """Verifies the chain of chunk signatures. Each covers the previous one, starting with the request's signature."""
 
     key: bytes
     stamp: str
@@ -46,12 +47,12 @@ class ChunkSigner:
     previous: str
 
     def check(self, digest: str, signature: str) -> None:
-        """Raises S3Error."""
+        """Raises S3Error unless the signature is valid for the next chunk, which has this SHA-256."""
         self._check(f"AWS4-HMAC-SHA256-PAYLOAD\n{self.stamp}\n{self.scope}\n{self.previous}\n{EMPTY_SHA256}\n{digest}",
                     signature)  # fmt: skip
 
     def check_trailer(self, digest: str, signature: str) -> None:
-        """Raises S3Error."""
+        """Raises S3Error unless the signature is valid for the trailers, which have this SHA-256."""
         self._check(f"AWS4-HMAC-SHA256-TRAILER\n{self.stamp}\n{self.scope}\n{self.previous}\n{digest}", signature)
 
     def _check(self, text: str, signature: str) -> None:
@@ -62,11 +63,11 @@ class ChunkSigner:
 
 
 class _Broken(BadRequest):
-    """Ends a read: what is wrong stands in the payload."""
+    """Aborts a read. The S3 error is in Payload.problem."""
 
 
 class Source(Protocol):
-    """What a payload reads: a client's body, or that of another object."""
+    """The stream that a Payload reads: a client's body, or the body of a copy source."""
 
     def read(self, size: int = -1) -> bytes: ...
 
@@ -76,11 +77,11 @@ class Source(Protocol):
 
 
 class Payload:
-    """wsgi.input of a request, and the UploadFooters of an upload whose checksum comes behind the body.
+    """The wsgi.input of a request. For an upload with a trailing checksum it is also the UploadFooters.
 
-    problem: what was wrong with the body, as soon as that is known.
-    algorithm: of the checksum that the client sends; None for none.
-    checksum: that of the body, once it has come whole and is right; None where the client sent none.
+    problem: The error in the body, as soon as one is found.
+    algorithm: The algorithm of the client's checksum, or None.
+    checksum: The client's checksum, once the whole body has matched it. It is None if the client sent none.
     """
 
     def __init__(
@@ -93,8 +94,12 @@ class Payload:
         trailing: str | None = None,
         chunks: Chunks | None = None,
     ) -> None:
-        """size: bytes that must come, None where the connection knows. sha256: hex. trailing: the algorithm of the
-        checksum behind the body."""
+        """Takes the claims that the body must satisfy.
+
+        size: The required number of bytes, or None if the connection's framing enforces the length.
+        sha256: The signed digest, in hex.
+        trailing: The algorithm of the trailing checksum.
+        """
         self.problem: S3Error | None = None
         self.checksum: Checksum | None = None
         self._source = source
@@ -110,22 +115,22 @@ class Payload:
         is_same = algorithm == "sha256" and self._body_hash is not None
         self._hasher = self._body_hash if is_same else checksums.hasher(algorithm) if algorithm else None
         self._hashers = list({id(each): each for each in (self._body_hash, self._hasher) if each is not None}.values())
-        self._wanted: tuple[str, checksums.Hasher] | None = None
+        self._requested: tuple[str, checksums.Hasher] | None = None
 
     def find(self, algorithm: str) -> None:
-        """Have this checksum of the body found, whatever the client says. Before anything is read."""
+        """Requests this checksum of the body, whatever the client sends. It must be called before the first read."""
         if algorithm == self.algorithm and self._hasher is not None:
-            self._wanted = algorithm, self._hasher
+            self._requested = algorithm, self._hasher
         else:
-            self._wanted = algorithm, checksums.hasher(algorithm)
-            self._hashers.append(self._wanted[1])
+            self._requested = algorithm, checksums.hasher(algorithm)
+            self._hashers.append(self._requested[1])
 
     @property
     def found(self) -> Checksum | None:
-        """What find() asked for, once the body has come."""
-        if self._wanted is None:
+        """The checksum that find() requested. It is valid once the whole body has been read."""
+        if self._requested is None:
             return None
-        algorithm, hasher = self._wanted
+        algorithm, hasher = self._requested
         return Checksum(algorithm, checksums.text(hasher.digest()))
 
     # http.body.RequestBody
@@ -137,7 +142,7 @@ class Payload:
         except S3Error as error:
             raise self._broken(error) from None
         if count:
-            self._taken(buffer[:count])
+            self._hash_data(buffer[:count])
         elif self._size is not None and self._count < self._size:
             raise self._broken(S3Error("IncompleteBody"))
         return count
@@ -145,7 +150,7 @@ class Payload:
     def read(self, size: int = -1) -> bytes:
         if self._chunks is None:
             data = self._source.read(size)
-            self._taken(data)
+            self._hash_data(data)
             return data
         # One buffer serves all chunks, which may have one byte each.
         content, buffer = bytearray(), memoryview(bytearray(65536))
@@ -166,7 +171,7 @@ class Payload:
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
         self._source.continue_with(headers)
 
-    def _taken(self, data: bytes | memoryview) -> None:
+    def _hash_data(self, data: bytes | memoryview) -> None:
         self._count += len(data)
         for each in self._hashers:
             each.update(data)
@@ -175,10 +180,10 @@ class Payload:
         self.problem = error
         return _Broken(error.message)
 
-    # The end
+    # The end of the body
 
     def finish(self) -> None:
-        """Read what comes behind the body and compare all that was said about it. Raises S3Error."""
+        """Reads the trailers and verifies the body's size, digest and checksum. Raises S3Error."""
         if self.problem is not None:
             raise self.problem
         if self._is_finished:
@@ -207,13 +212,13 @@ class Payload:
         self.checksum = stated
 
     def footers(self) -> Mapping[str, str]:
-        """http.environ.UploadFooters: the checksum, where it was not known before."""
+        """Returns the header that stores a trailing checksum. Implements UploadFooters."""
         if self.refusal() is not None or self.checksum is None:
             return {}
         return {title(checksums.STORED): self.checksum.stored}
 
     def refusal(self) -> Response | None:
-        """http.hooks.BeforeCommit. What it says is for the filter, which knows more."""
+        """Refuses an invalid body. Implements BeforeCommit; the S3 filter replaces the response by `problem`."""
         try:
             self.finish()
         except S3Error as error:
@@ -221,8 +226,7 @@ class Payload:
         return None
 
     def guard(self, environ: Environ) -> None:
-        """Make it the body of an object's PUT, which whoever wants to refuse it at its end still may. environ: of that
-        PUT."""
+        """Installs this payload as the body in an object PUT's environ. An existing BeforeCommit hook still runs."""
         others: BeforeCommit | None = environ.get(BEFORE_COMMIT)
         environ["wsgi.input"] = self
         environ[BEFORE_COMMIT] = self.refusal if others is None else lambda: self.refusal() or others()
@@ -231,11 +235,14 @@ class Payload:
 
 
 class Chunks:
-    """The framing `aws-chunked` within a body: <size in hex>[;chunk-signature=…] CRLF <bytes> CRLF … 0, and
-    trailers."""
+    """A decoder for the `aws-chunked` framing.
+
+    Each chunk is `<size in hex>[;chunk-signature=…] CRLF <bytes> CRLF`. A chunk of size 0 and the trailers end the
+    body.
+    """
 
     def __init__(self, source: RequestBody, signer: ChunkSigner | None) -> None:
-        """signer: None for chunks that are not signed."""
+        """signer is None if the chunks are not signed."""
         self._source = source
         self._signer = signer
         self._left = 0
@@ -244,7 +251,7 @@ class Chunks:
         self._is_last = False
 
     def readinto(self, buffer: memoryview) -> int:
-        """Raises S3Error."""
+        """Reads decoded bytes into the buffer and returns their number, or 0 at the end. Raises S3Error."""
         while not self._left:
             if self._is_last:
                 return 0
@@ -262,7 +269,7 @@ class Chunks:
         return count
 
     def _begin(self) -> None:
-        """The head of the next chunk."""
+        """Reads the header of the next chunk."""
         match = _CHUNK.fullmatch(self._source.readline(_LINE_BYTES_MAX))
         if match is None:
             raise S3Error("IncompleteBody", "A chunk header of the body is missing or malformed.")
@@ -279,9 +286,9 @@ class Chunks:
             self._signer.check(self._hash.hexdigest(), self._signature)
 
     def end(self) -> Mapping[str, str]:
-        """What comes behind the last chunk: lower-case names. Raises S3Error."""
+        """Reads and returns the trailers, with lower-case names. Raises S3Error."""
         if not self._is_last:
-            # What is left of a chunk is no head of another, whatever it looks like.
+            # The unread rest of a chunk must not be parsed as a chunk header.
             if not self._left:
                 self._begin()
             if not self._is_last:
@@ -294,7 +301,7 @@ class Chunks:
             if not text:
                 is_unsigned = bool(found) and self._signer is not None
                 if line and is_unsigned:
-                    continue  # Some have an empty line before the signature.
+                    continue  # Some clients send an empty line before the signature.
                 if is_unsigned:
                     raise S3Error("SignatureDoesNotMatch", "The trailers are not signed.")
                 return found

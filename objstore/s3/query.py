@@ -36,9 +36,11 @@ class Parameter(NamedTuple):
 
 
 class Query(NamedTuple):
-    """raw: the query string as it was sent.
-    parameters: every parameter in the order sent; signatures are computed from these.
-    values: the same as text (UTF-8, invalid bytes surrogate-escaped), with the last value of a repeated name.
+    """A parsed query string.
+
+    raw: The query string as it was sent.
+    parameters: Every parameter in the order sent. Signatures are computed from these.
+    values: The same as text (UTF-8, invalid bytes surrogate-escaped), with the last value of a repeated name.
     """
 
     raw: str
@@ -47,7 +49,7 @@ class Query(NamedTuple):
 
     @classmethod
     def parse(cls, raw: str) -> Query:
-        """raw: a WSGI string. As in a form, `+` stands for a space."""
+        """Parses a query that is a WSGI string. As in a form, `+` stands for a space."""
         items = (item.partition("=") for item in raw.split("&") if item)
         parameters = tuple(Parameter(_decoded(name), _decoded(value), bool(equals)) for name, equals, value in items)
         return cls(raw, parameters, {_text(name): _text(value) for name, value, _ in parameters})
@@ -69,7 +71,7 @@ _EMPTY = Query("", (), {})
 
 
 def query_of(environ: MutableMapping[str, Any]) -> Query:
-    """The parsed query of a request. The first call keeps it in the environ."""
+    """Returns the parsed query of a request. The first call caches it in the environ."""
     raw: str = environ.get("QUERY_STRING", "")
     if not raw:
         return _EMPTY
@@ -80,9 +82,9 @@ def query_of(environ: MutableMapping[str, Any]) -> Query:
 
 
 def merge_headers(environ: MutableMapping[str, Any]) -> None:
-    """Add the query's x-amz-* parameters to the headers of a signed request.
+    """Adds the query's x-amz-* parameters to the headers of a signed request.
 
-    The caller must verify the signature next: version 4 covers the whole query, and version 2 every x-amz-* header.
+    The caller must verify the signature next. Version 4 covers the whole query, and version 2 every x-amz-* header.
     Raises S3Error if the request also has such a header with a different value.
     """
     query = query_of(environ)
@@ -97,18 +99,18 @@ def merge_headers(environ: MutableMapping[str, Any]) -> None:
 
 
 def merged_keys(environ: Mapping[str, Any]) -> Collection[str]:
-    """The environ keys of the headers that came only as parameters."""
+    """Returns the environ keys of the headers that were sent only as parameters."""
     keys: Collection[str] = environ.get(_MERGED, ())
     return keys
 
 
 def signed_name(key: str) -> str:
-    """The lower-case name of a header as the client spelled it, from its environ key."""
+    """Returns the lower-case name of a header as the client spelled it, given its environ key."""
     return lowered(key.removeprefix("HTTP_").replace("_", "-").replace(UNDERSCORE, "_"))
 
 
 def _headers_in(query: Query) -> dict[str, str]:
-    """The headers that a query carries as x-amz-* parameters, by environ key.
+    """Returns the headers that a query carries as x-amz-* parameters, by environ key.
 
     Raises S3Error for a parameter that could not have been sent as a header.
     """

@@ -1,7 +1,8 @@
-"""Which operation a request asks for: its method, what it names, and a subresource in its query.
+"""Selects a request's operation by its method, its target and the subresource in its query.
 
-Every module of operations has a table OPERATIONS. What S3 knows and no table has is refused (501) before anything is
-asked or changed: it must never be taken for the operation without that subresource, which may list, overwrite, delete.
+Every module of operations has a table OPERATIONS. An S3 subresource that is in no table gets 501 before anything is
+read or changed. Such a request must never fall through to the operation without the subresource, which could list,
+overwrite or delete.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ _REFUSED = {
     },
 }
 _REFUSED_KEYS = frozenset(_REFUSED)
-_SAYS_NO = frozenset({"", "false", "OFF"})
+_DISABLED_VALUES = frozenset({"", "false", "OFF"})
 
 
 def level(target: Target) -> str:
@@ -84,22 +85,22 @@ def level(target: Target) -> str:
 
 
 def operation_of(method: str, target: Target, query: Mapping[str, str]) -> Operation:
-    """Raises S3Error for what is not served."""
-    asked = [name for name in query if name in SUBRESOURCES] if query else []
-    if len(asked) > 1:
-        raise S3Error("InvalidArgument", f"These subresources cannot be combined: {', '.join(sorted(asked))}.")
-    what = asked[0] if asked else ""
-    found = _OPERATIONS.get((method, level(target), what))
+    """Returns the function that handles a request. Raises S3Error if the operation is not supported."""
+    subresources = [name for name in query if name in SUBRESOURCES] if query else []
+    if len(subresources) > 1:
+        raise S3Error("InvalidArgument", f"These subresources cannot be combined: {', '.join(sorted(subresources))}.")
+    subresource = subresources[0] if subresources else ""
+    found = _OPERATIONS.get((method, level(target), subresource))
     if found is not None:
         return found
-    if what:
-        raise unserved(f"{method} ?{what}")
+    if subresource:
+        raise unserved(f"{method} ?{subresource}")
     raise S3Error("MethodNotAllowed", f"This resource does not support {method}.", {"Method": method})
 
 
 def check_headers(environ: Environ) -> None:
-    """Raises S3Error for a header that asks for something nobody here would do."""
+    """Raises S3Error for a header that requests an unsupported feature."""
     if not _REFUSED_KEYS.isdisjoint(environ):
         for key in sorted(_REFUSED_KEYS & environ.keys()):
-            if environ[key] not in _SAYS_NO:
+            if environ[key] not in _DISABLED_VALUES:
                 raise unserved(_REFUSED[key])

@@ -1,7 +1,7 @@
-"""Objects of a listing, column by column. Pure.
+"""The objects of a listing, processed column by column. The module is pure.
 
-A page has a thousand rows and more. What is done to each in Python costs more than all the rest of a request, so that a
-whole column is read or written by one call wherever that is possible.
+A page has a thousand rows or more, and Python code that runs for each row costs more than the rest of the request.
+Wherever possible, one call therefore reads or writes a whole column.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from objstore.s3.documents import escaped
 from objstore.s3.etags import etag_of_row
 
 _KEYS = ("bytes", "hash", "name", "content_type", "last_modified")
-"""Of a row of a container server, in its order. The first has a number, the others texts."""
+"""The keys of a container server's row, in its order. The first has a number as its value, and the others strings."""
 _QUOTES = 18
-"""Quotation marks in such a row."""
+"""The number of quotation marks in such a row."""
 _UNQUOTED = (ascii_letters + digits + "-._~/\n").encode()
 _UNESCAPED = (ascii_letters + digits + punctuation + " \n").translate(str.maketrans("", "", '&<>"')).encode()
 _PERCENT = ord("%")
 
 
 class Objects(NamedTuple):
-    """sizes and modified are as the Storage API writes them, etags as clients see them, without quotes."""
+    """The columns of a page. sizes and modified are in the Swift API's format, and etags in S3's, without quotes."""
 
     sizes: Sequence[str]
     etags: Sequence[str]
@@ -41,8 +41,11 @@ def objects_of(rows: Sequence[Mapping[str, Any]]) -> Objects:
 
 
 def plain_objects(text: str) -> Objects | None:
-    """The objects of a listing in JSON if all its rows are as container servers write them and have nothing special;
-    else None. Most pages are like that, and to parse their JSON takes three times as long."""
+    """Extracts the objects from a JSON listing without parsing it, or returns None if that is not possible.
+
+    It is possible if every row is in the container server's plain format. Most pages are, and parsing their JSON would
+    take three times as long.
+    """
     if "\\" in text:
         return None
     # Without a backslash every quotation mark begins or ends a string.
@@ -60,22 +63,24 @@ def plain_objects(text: str) -> Objects | None:
 
 
 def shown_names(names: Sequence[str], *, is_encoded: bool) -> Sequence[str]:
-    """Names as they stand in XML. is_encoded: percent-encoded, with their slashes."""
+    """Returns the names escaped for XML. If is_encoded is true, they are percent-encoded except for slashes."""
     together = "\n".join(names)
     if together.count("\n") >= len(names):
         return [_quoted(name).replace("\n", "%0A") if is_encoded else escaped(name) for name in names]
-    # Hardly ever has a name a character that must not stand there as it is: that is told by one look at all bytes.
+    # Names rarely need escaping, and one pass over all their bytes detects whether any does.
     if not together.encode("utf-8", "surrogateescape").translate(None, _UNQUOTED if is_encoded else _UNESCAPED):
         return names
     return (_quoted(together) if is_encoded else escaped(together)).split("\n")
 
 
 def _quoted(text: str) -> str:
-    """Percent-encoded but for newlines. It is gone through once for each byte value that must not stand in it, of which
-    names have few, instead of once for each byte."""
+    """Percent-encodes a text except for its newlines.
+
+    It makes one pass for each distinct unsafe byte value, of which names have few, instead of a step for each byte.
+    """
     data = text.encode("utf-8", "surrogateescape")
     unsafe = set(data.translate(None, _UNQUOTED)) - {_PERCENT}
-    data = data.replace(b"%", b"%25")  # First, because what replaces the others begins with it.
+    data = data.replace(b"%", b"%25")  # This comes first, because the other replacements introduce percent signs.
     for value in unsafe:
         data = data.replace(bytes((value,)), b"%%%02X" % value)
     return data.decode("ascii")

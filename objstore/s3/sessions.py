@@ -1,11 +1,12 @@
-"""Temporary keys: an id, a secret and a token, given out for an access key (sts.py) and stored nowhere.
+"""Temporary credentials: an id, a secret and a token. STS issues them for an access key, and nothing is stored.
 
     token        <id of the access key, in base64url>.<Fernet of a deflated JSON document>
     document     {"from": 1790000000, "until": 1790003600, "name": "", "policy": ""}
 
-It is sealed with a key that the auth filter makes of the cluster's secrets and of the access key (http/access_keys).
-So every proxy can read it, and what ends or changes the access key ends its temporary keys at once. Their id and secret
-are made from the token with the same key. Why: doc/decisions/0006-tokens.md.
+The token is encrypted with a key that the auth filter derives from the cluster's secrets and the parent access key
+(authz/access_keys.py). Every proxy can therefore read it, and revoking or changing the parent key invalidates its
+temporary credentials at once. The id and the secret are derived from the token with the same key.
+doc/decisions/0006-tokens.md gives the reasons.
 """
 
 from __future__ import annotations
@@ -36,18 +37,20 @@ class TemporaryKey:
 
 
 def issue(key: AccessKey, began_s: int, until_s: int, name: str = "", policy: str = "") -> TemporaryKey:
-    """A temporary key for who has signed with `key`, which must be able to have some. policy: '' or one that
-    core.bucket_policy.read_session_policy has read."""
+    """Issues temporary credentials for `key`, which must have a session_key.
+
+    policy: '' or a text that read_session_policy() has accepted.
+    """
     assert key.session_key is not None
     sealing_key = key.session_key()
-    said = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy})
-    sealed = _fernet(sealing_key).encrypt(zlib.compress(said.encode(), 9)).decode().rstrip("=")
+    content = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy})
+    sealed = _fernet(sealing_key).encrypt(zlib.compress(content.encode(), 9)).decode().rstrip("=")
     base_id = base64.urlsafe_b64encode(key.id.encode("utf-8", "surrogateescape")).decode().rstrip("=")
     return _read(f"{base_id}.{sealed}", sealing_key)
 
 
 def base_id_of(token: str) -> str | None:
-    """The id of the access key for which a token says it was given. It proves nothing."""
+    """Returns the id of the parent key that a token names. The token is not verified, so this proves nothing."""
     try:
         return _decoded(token.partition(".")[0]).decode("utf-8", "surrogateescape")
     except ValueError:
@@ -55,8 +58,10 @@ def base_id_of(token: str) -> str | None:
 
 
 def opened(key: AccessKey, token: str) -> AccessKey | None:
-    """The temporary key of a token, which may be over; key: the one that base_id_of() names, as it is at this moment.
-    None: the token was not made for it."""
+    """Returns the temporary key of a token, or None if the token was not issued for `key`. Expiry is not checked.
+
+    key: The current state of the parent key that base_id_of() names.
+    """
     if key.session_key is None:
         return None
     try:
@@ -73,15 +78,15 @@ def opened(key: AccessKey, token: str) -> AccessKey | None:
 
 @lru_cache(maxsize=1024)
 def _read(token: str, sealing_key: bytes) -> TemporaryKey:
-    """Raises InvalidToken or ValueError, and remembers good tokens only."""
+    """Decrypts a token. Raises InvalidToken or ValueError, so only valid tokens are cached."""
     sealed = token.partition(".")[2]
-    said = json.loads(zlib.decompress(_fernet(sealing_key).decrypt(_padded(sealed))))
-    policy = stored_session_policy(said["policy"]) if said["policy"] else None
+    content = json.loads(zlib.decompress(_fernet(sealing_key).decrypt(_padded(sealed))))
+    policy = stored_session_policy(content["policy"]) if content["policy"] else None
     id_, secret = (
         base64.b32encode(hmac.digest(sealing_key, f"{purpose}\0{token}".encode(), "sha256")[:size]).decode()
         for purpose, size in (("id", _ID_BYTES), ("secret", _SECRET_BYTES))
     )
-    session = Session(said["from"], said["until"], said["name"], policy)
+    session = Session(content["from"], content["until"], content["name"], policy)
     return TemporaryKey(_ID_PREFIX + id_.rstrip("=")[:17], secret.lower(), token, session)
 
 
@@ -90,10 +95,10 @@ def _fernet(key: bytes) -> Fernet:
 
 
 def _padded(text: str) -> bytes:
-    """Raises ValueError."""
+    """Restores the base64 padding. Raises ValueError."""
     return text.encode("ascii") + b"=" * (-len(text) % 4)
 
 
 def _decoded(text: str) -> bytes:
-    """Raises ValueError."""
+    """Decodes unpadded base64url. Raises ValueError."""
     return base64.b64decode(_padded(text), b"-_", validate=True)

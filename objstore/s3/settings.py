@@ -1,4 +1,4 @@
-"""The options of [filter:s3api]. Names are Swift's where it has the same."""
+"""The settings of [filter:s3api]. A setting that Swift also has uses Swift's name."""
 
 from __future__ import annotations
 

@@ -96,7 +96,7 @@ def _claim(environ: Environ, account: str, container: str) -> Naming:
 
 
 def _may_have_claim(environ: Environ, account: str, container: str) -> bool:
-    """Whether a container is shared in any way. Deleting any other one does not touch the table of names."""
+    """Returns whether a container is shared in any way. Deleting any other one does not touch the table of names."""
     if not _is_valid(container):
         return False
     info: ContainerInfo = environ[keys.INFO].container(environ, account, container)
@@ -104,7 +104,7 @@ def _may_have_claim(environ: Environ, account: str, container: str) -> bool:
 
 
 def _container_of(environ: Environ) -> tuple[str, str] | None:
-    """The account and the container, if the request is about a container."""
+    """Returns the account and the container if the request's target is a container."""
     try:
         path = client_path_of(environ)
     except InvalidName:
@@ -121,11 +121,11 @@ def _is_shared(account: str, info: ContainerInfo) -> bool:
 
 
 def _is_outsider(name: str, account: str) -> bool:
-    """name: an account, account:user, a group or `*`."""
+    """Returns whether a grantee (an account, account:user, a group or `*`) is outside the account."""
     return name.partition(":")[0] not in (account, owner_of(account))
 
 
 def _with_result(headers: list[tuple[str, str]], naming: Naming) -> list[tuple[str, str]]:
-    """The result is also exposed to scripts, so that the console can show it."""
+    """Adds the result to the headers and exposes it to scripts, so that the console can show it."""
     exposed = [(name, f"{value}, {HEADER}" if name.lower() == _EXPOSED else value) for name, value in headers]
     return [*exposed, (title(HEADER), naming.value)]

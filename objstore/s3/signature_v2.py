@@ -30,8 +30,11 @@ could append `&ownershipControls` and run another operation with the signer's ri
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """key_id and signature: WSGI strings. expires: of a signed URL, as it says it: seconds since 1970; None for a
-    signature in a header."""
+    """The unverified signature fields of a request.
+
+    key_id, signature: WSGI strings.
+    expires: The Expires parameter of a presigned URL, in seconds since 1970. None for a signature in a header.
+    """
 
     key_id: str
     signature: str
@@ -39,7 +42,7 @@ class Claim:
 
 
 def claim_of_header(authorization: str) -> Claim:
-    """Raises S3Error."""
+    """Parses an Authorization header. Raises S3Error."""
     key_id, colon, found = authorization.removeprefix(PREFIX).strip().rpartition(":")
     if not (colon and key_id and found):
         raise S3Error("InvalidArgument", "The Authorization header must have the form AWS KEY:SIGNATURE.")
@@ -47,7 +50,7 @@ def claim_of_header(authorization: str) -> Claim:
 
 
 def claim_of_query(parameters: Mapping[str, str]) -> Claim:
-    """Of a signed URL. parameters: of its query, as text. Raises S3Error."""
+    """Parses the query parameters of a presigned URL, given as text. Raises S3Error."""
     missing = [name for name in ("AWSAccessKeyId", "Signature", "Expires") if not parameters.get(name)]
     if missing:
         raise S3Error("AccessDenied", f"{missing[0]} is missing from the signed URL.")
@@ -55,7 +58,8 @@ def claim_of_query(parameters: Mapping[str, str]) -> Claim:
 
 
 def string_to_sign(claim: Claim, environ: MutableMapping[str, Any], raw_path: str) -> str:
-    """raw_path: as the client sent it, path style. Raises S3Error for an ambiguous query."""
+    """Returns the string to sign. raw_path is path-style, as the client sent it. Raises S3Error for an ambiguous
+    query."""
     amz = {signed_name(key): value for key, value in environ.items() if key.startswith("HTTP_X_AMZ_")}
     date = claim.expires or ("" if "x-amz-date" in amz else environ.get("HTTP_DATE", ""))
     return "\n".join(

@@ -1,7 +1,9 @@
-"""AWS Signature Version 4: what a request says of its signature, and whether it holds. Pure.
+"""AWS Signature Version 4: parsing a request's signature and computing the expected one. The module is pure.
 
-Source: docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-authenticating-requests.html. The canonical request is made anew
-of what arrived: path and query decoded and encoded by AWS's rule, whatever the client's own encoding was.
+The canonical request is rebuilt from what arrived. The path and the query are decoded and then encoded by AWS's rule,
+whatever encoding the client used.
+
+Source: docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-authenticating-requests.html.
 """
 
 from __future__ import annotations
@@ -27,13 +29,17 @@ _is_number = re.compile(r"0*([0-9]{1,9})").fullmatch
 _PARAMETER = re.compile(r"\s*+([A-Za-z]++)\s*+=\s*+(\S*+)\s*+")
 _STAMP = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 _FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
-"""Bound without being listed: the value is a line of the canonical request itself."""
+"""Headers that are signed without being listed, because their value is a line of the canonical request."""
 _ONE_BLANK = re.compile(r"[ \t]+")
 
 
 class Claim(NamedTuple):
-    """What a request says of who signed it, and when. stamp: YYYYMMDDTHHMMSSZ. lifetime_s: of a signed URL; None for a
-    signature in a header. service: for which it is signed."""
+    """The unverified signature fields of a request.
+
+    stamp: The time of signing, as YYYYMMDDTHHMMSSZ.
+    lifetime_s: The lifetime of a presigned URL. None for a signature in a header.
+    service: The service in the credential scope.
+    """
 
     key_id: str
     date: str
@@ -50,10 +56,10 @@ class Claim(NamedTuple):
 
 
 def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str = "s3") -> Claim:
-    """Raises S3Error."""
-    said, _, found = authorization.partition("Signature=")
+    """Parses an Authorization header. Raises S3Error."""
+    fields, _, found = authorization.partition("Signature=")
     found, _, rest = found.partition(",")
-    credential, signed_headers = _said(said + rest)
+    credential, signed_headers = _credential_and_headers(fields + rest)
     if not found:
         raise S3Error("AuthorizationHeaderMalformed", "Signature is missing from the Authorization header.")
     stamp = environ.get("HTTP_X_AMZ_DATE") or _stamp_of_date(environ.get("HTTP_DATE", ""))
@@ -61,9 +67,11 @@ def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str
 
 
 @lru_cache(maxsize=1024)
-def _said(text: str) -> tuple[str, str]:
-    """Credential and SignedHeaders of an Authorization header without its signature: a client repeats them all day.
-    Raises S3Error."""
+def _credential_and_headers(text: str) -> tuple[str, str]:
+    """Returns Credential and SignedHeaders from an Authorization header without its signature. Raises S3Error.
+
+    The result is cached because a client repeats these fields all day.
+    """
     parameters = {}
     for item in text.removeprefix(ALGORITHM).split(","):
         match = _PARAMETER.fullmatch(item)
@@ -78,8 +86,8 @@ def _said(text: str) -> tuple[str, str]:
 
 
 def claim_of_query(query: Mapping[str, str]) -> Claim:
-    """Of a signed URL. query: its parameters, as text. Raises S3Error."""
-    # As a header would say it: what is signed are bytes.
+    """Parses the query parameters of a presigned URL, given as text. Raises S3Error."""
+    # The signature covers bytes, so the values are converted to WSGI strings like those of headers.
     parameters = {name: wsgi_of(value) for name, value in query.items() if name.startswith("X-Amz-")}
     for name in ("X-Amz-Credential", "X-Amz-SignedHeaders", "X-Amz-Signature", "X-Amz-Date", "X-Amz-Expires"):
         if not parameters.get(name):
@@ -115,7 +123,7 @@ def _claim(
 
 
 def _stamp_of_date(text: str) -> str:
-    """A Date header as X-Amz-Date would say it; "" when it is no date."""
+    """Converts a Date header to the format of X-Amz-Date. Returns "" if the header is not a date."""
     try:
         return parsedate_to_datetime(text).strftime("%Y%m%dT%H%M%SZ")
     except (TypeError, ValueError):
@@ -123,7 +131,7 @@ def _stamp_of_date(text: str) -> str:
 
 
 def canonical_request(claim: Claim, environ: MutableMapping[str, Any], payload_hash: str) -> str:
-    """Raises S3Error when a header is not signed that has to be, or one is signed that did not come."""
+    """Returns the canonical request. Raises S3Error if Host or an x-amz-* header is not signed."""
     signed = _keys_of(claim.signed_headers)
     if "HTTP_HOST" not in signed:
         raise S3Error("AccessDenied", "Host must be among the signed headers.")
@@ -157,7 +165,7 @@ def signature(secret: str, claim: Claim, text: str) -> str:
 
 @lru_cache(maxsize=4096)
 def signing_key(secret: str, date: str, region: str, service: str = "s3") -> bytes:
-    """The same for a day, a region and a service."""
+    """Derives the signing key, which is constant for a day, a region and a service."""
     key = f"AWS4{secret}".encode()
     for part in (date, region, service, "aws4_request"):
         key = hmac.digest(key, part.encode(), "sha256")
@@ -165,7 +173,7 @@ def signing_key(secret: str, date: str, region: str, service: str = "s3") -> byt
 
 
 def canonical_query(query: str) -> str:
-    """Parameters sorted and encoded by AWS's rule, without the signature itself."""
+    """Returns the parameters, except for the signature, sorted and encoded by AWS's rule."""
     return _canonical(Query.parse(query))
 
 
@@ -178,19 +186,19 @@ def _canonical(query: Query) -> str:
     return "&".join([f"{name}={value}" for name, value in pairs])
 
 
-_needs_no_code = re.compile(rb"[A-Za-z0-9._~/-]*").fullmatch
+_needs_no_encoding = re.compile(rb"[A-Za-z0-9._~/-]*").fullmatch
 
 
 def encoded(data: bytes, safe: str = "") -> str:
-    """Percent-encoded by AWS's rule: everything but letters, digits and -._~ (and what is safe)."""
-    if _needs_no_code(data) and (safe or b"/" not in data):
+    """Percent-encodes by AWS's rule, which spares only letters, digits, `-._~` and the characters in `safe`."""
+    if _needs_no_encoding(data) and (safe or b"/" not in data):
         return data.decode("ascii")
     return quote(data, safe=safe)
 
 
 @lru_cache(maxsize=1024)
 def _keys_of(names: tuple[str, ...]) -> Mapping[str, str]:
-    """Signed headers by their environ keys."""
+    """Returns the names of the signed headers by their environ keys."""
     return {environ_key(name.replace("_", UNDERSCORE)): name for name in names}
 
 

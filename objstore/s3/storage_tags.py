@@ -1,12 +1,13 @@
-"""Tags by the Storage API: for clients that have a token and no signature, and for containers of any name.
+"""Tags through the Swift API, for clients that have a token instead of a signature and for containers of any name.
 
-    GET  /v1/ACCOUNT/CONTAINER?tags-of=OBJECT     {"project": "moon"}
-    POST /v1/ACCOUNT/CONTAINER?tags-of=OBJECT     takes such a set, which replaces the one there is
+    GET  /v1/ACCOUNT/CONTAINER?tags-of=OBJECT     returns a set such as {"project": "moon"}
+    POST /v1/ACCOUNT/CONTAINER?tags-of=OBJECT     replaces the tags by the set in the body
 
-`?tags-of=` is about the container itself, and `version-id` names a version of the object. A server that knows nothing
-of this takes the first for a listing and the second for a POST that changes nothing: no object is at risk there.
+An empty `?tags-of=` selects the container itself, and `version-id` selects a version of the object. A server without
+this feature treats the GET as a listing and the POST as one that changes nothing, so no object is at risk.
 
-They are S3's operations (tagging.py), judged by its names for them, with the answers of the Storage API.
+The requests run S3's operations (s3/operations/tagging.py) and are authorized as S3's actions. Their responses have the
+Swift API's format.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ PARAMETER = "tags-of"
 _BODY_BYTES_MAX = 256 << 10
 """The largest set of tags fits even if every character is written as a pair of JSON escapes."""
 _METHODS = {"GET": "GET", "POST": "PUT"}
-"""What S3 does with them, by what the Storage API does."""
+"""The S3 method for each method of the Swift API."""
 
 
 class StorageTags:
@@ -45,48 +46,48 @@ class StorageTags:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if PARAMETER not in environ.get("QUERY_STRING", "") or (call := self._call(environ)) is None:
             return self._app(environ, start_response)
-        return _answer(call)(environ, start_response)
+        return _respond(call)(environ, start_response)
 
     def _call(self, environ: Environ) -> Call | None:
-        """None for a request that is about something else."""
+        """Returns the equivalent S3 call, or None if the request is not about tags."""
         query, path = Request(environ).query, client_path_of(environ)
         method = _METHODS.get(environ["REQUEST_METHOD"])
         if method is None or PARAMETER not in query or path is None or path.container is None or path.obj is not None:
             return None
-        environ.setdefault(keys.FINISH, [])  # So that the server sees what the copy is given.
-        asked = {"tagging": ""} | ({"versionId": query["version-id"]} if "version-id" in query else {})
+        environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
+        s3_query = {"tagging": ""} | ({"versionId": query["version-id"]} if "version-id" in query else {})
         target = Target(path.container, query[PARAMETER] or None)
-        made = {**environ, "REQUEST_METHOD": method}
-        return Call(self._app, made, target, asked, None, None, self._settings, account=path.account)
+        s3_environ = {**environ, "REQUEST_METHOD": method}
+        return Call(self._app, s3_environ, target, s3_query, None, None, self._settings, account=path.account)
 
 
-def _answer(call: Call) -> Response:
+def _respond(call: Call) -> Response:
     try:
-        wanted: Tags = {}
+        new_tags: Tags = {}
         if call.method != "GET":
-            wanted = _sent(call, OBJECT_TAGS_MAX if call.target.key else BUCKET_TAGS_MAX)
-            amend(call.environ, tag_values(wanted.items()))
-        # An anonymous client, and who may not do this, hears what the Storage API says to them.
-        seen = call.ask("HEAD", key=call.target.key, query=query_of_version(call.query.get("versionId")))
-        seen.discard()
-        if not seen.is_success:
-            kept = {name: seen.headers[name] for name in ("www-authenticate",) if name in seen.headers}
-            return page(seen.status, headers=kept)
+            new_tags = _tags_in_body(call, OBJECT_TAGS_MAX if call.target.key else BUCKET_TAGS_MAX)
+            amend(call.environ, tag_values(new_tags.items()))
+        # An anonymous or unauthorized client gets the Swift API's own refusal.
+        response = call.ask("HEAD", key=call.target.key, query=query_of_version(call.query.get("versionId")))
+        response.discard()
+        if not response.is_success:
+            kept = {name: response.headers[name] for name in ("www-authenticate",) if name in response.headers}
+            return page(response.status, headers=kept)
         if call.method == "GET":
             return _shown(tagging.object_tags(call)[0] if call.target.key else tagging.bucket_tags(call) or {})
         if call.target.key:
-            tagging.replace_object_tags(call, wanted)
+            tagging.replace_object_tags(call, new_tags)
         else:
-            tagging.replace_bucket_tags(call, wanted)
-        return _shown(wanted)
+            tagging.replace_bucket_tags(call, new_tags)
+        return _shown(new_tags)
     except S3Error as error:
         return plain(error.status, error.message)
     except BadRequest as error:
         return plain(status_of(error) or HTTPStatus.BAD_REQUEST, error.reason)
 
 
-def _sent(call: Call, most: int) -> Tags:
-    """Raises BadRequest, S3Error."""
+def _tags_in_body(call: Call, most: int) -> Tags:
+    """Parses and validates the tags in the request's body. Raises BadRequest or S3Error."""
     try:
         pairs = json.loads(call.body(_BODY_BYTES_MAX), object_pairs_hook=tuple)
     except (ValueError, RecursionError):

@@ -1,9 +1,11 @@
-"""STS at the endpoint of S3: temporary keys for who has an access key, as SDKs ask for them.
+"""STS on the S3 endpoint, which issues temporary credentials to the owner of an access key, as SDKs request them.
 
     POST /        Action=GetSessionToken&Version=2011-06-15&DurationSeconds=3600        signed for the service sts
 
-A user has one role here, of the same name: the user's own rights, which a policy can narrow. What a request asks for
-besides and nobody here would heed is refused. Temporary keys buy no others, or they would never end.
+Each user has one role, which has the user's name and permissions. A session policy can narrow these. Parameters that
+would have no effect here are refused. Temporary credentials cannot be used to request new ones, because they could then
+be extended forever.
+
 Source: docs.aws.amazon.com/STS/latest/APIReference/
 """
 
@@ -46,7 +48,7 @@ _ERRORS = {
     "InvalidAccessKeyId": ("InvalidClientTokenId", HTTPStatus.FORBIDDEN),
     "InvalidToken": ("InvalidClientTokenId", HTTPStatus.FORBIDDEN),
 }
-"""Of signatures, where STS has another name or status for them than S3."""
+"""The authentication errors for which STS has a different code or status than S3."""
 
 
 class _Refused(DomainError):
@@ -66,7 +68,7 @@ def is_asked(environ: Environ) -> bool:
 
 
 def answer(environ: Environ, authentication: Authentication, now_s: float) -> Response:
-    """Of a request for which is_asked() holds."""
+    """Handles a request for which is_sts_request() is true."""
     request_id = environ.get(keys.TRANSACTION_ID, "")
     try:
         body = whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX)
@@ -84,7 +86,7 @@ def answer(environ: Environ, authentication: Authentication, now_s: float) -> Re
 
 
 def _parameters(body: bytes) -> dict[str, str]:
-    """Raises _Refused."""
+    """Parses the form in the body. Raises _Refused."""
     try:
         pairs = parse_qsl(body.decode(), keep_blank_values=True, errors="strict")
     except ValueError:
@@ -96,8 +98,8 @@ def _parameters(body: bytes) -> dict[str, str]:
 
 
 def _failure(code: str, message: str, status: int, request_id: str) -> Response:
-    said = [("Type", "Sender" if status < 500 else "Receiver"), ("Code", code), ("Message", message)]
-    return _page(status, "ErrorResponse", [("Error", said), ("RequestId", request_id)])
+    error = [("Type", "Sender" if status < 500 else "Receiver"), ("Code", code), ("Message", message)]
+    return _page(status, "ErrorResponse", [("Error", error), ("RequestId", request_id)])
 
 
 def _page(status: int, root: str, content: Content) -> Response:
@@ -105,20 +107,20 @@ def _page(status: int, root: str, content: Content) -> Response:
 
 
 def _operation(action: str, parameters: _Parameters) -> Callable[[AccessKey, _Parameters, int], _Fields]:
-    """Raises _Refused."""
+    """Returns the function for an action, after checking the version and the parameter names. Raises _Refused."""
     found = _OPERATIONS.get(action)
     if found is None:
-        raise _unserved(f"the action {action[:64]!r}")
+        raise _not_implemented(f"the action {action[:64]!r}")
     if parameters.get("Version") != _VERSION:
         raise _invalid(f"Version must be {_VERSION}.")
     operation, known = found
     others = sorted(name for name, value in parameters.items() if name not in known and name != "Version" and value)
     if others:
-        raise _unserved(f"the parameter {others[0][:64]} of {action}")
+        raise _not_implemented(f"the parameter {others[0][:64]} of {action}")
     return operation
 
 
-def _unserved(what: str) -> _Refused:
+def _not_implemented(what: str) -> _Refused:
     return _Refused("NotImplemented", f"This store does not support {what}.", HTTPStatus.NOT_IMPLEMENTED)
 
 
@@ -135,18 +137,18 @@ def _get_caller_identity(key: AccessKey, parameters: _Parameters, now_s: int) ->
 
 
 def _get_session_token(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields:
-    _check_buyer(key, "GetSessionToken")
-    lasts_s = _duration(parameters, _SESSION_S, _SESSION_MAX_S)
-    return [_credentials(sessions.issue(key, now_s, now_s + lasts_s))]
+    _check_parent_key(key, "GetSessionToken")
+    lifetime_s = _duration(parameters, _SESSION_S, _SESSION_MAX_S)
+    return [_credentials(sessions.issue(key, now_s, now_s + lifetime_s))]
 
 
 def _assume_role(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields:
-    _check_buyer(key, "AssumeRole")
+    _check_parent_key(key, "AssumeRole")
     role, name, policy = (parameters.get(each, "") for each in ("RoleArn", "RoleSessionName", "Policy"))
-    # MinIO's SDKs name neither unless they are told to, and there is but one role to mean.
+    # MinIO's SDKs omit the role and the session name by default. There is only one role, so both are optional.
     if name and _SESSION_NAME.fullmatch(name) is None:
         raise _invalid("RoleSessionName must consist of 2 to 64 letters, digits or the characters _+=,.@-")
-    lasts_s = _duration(parameters, _ROLE_S, _ROLE_MAX_S)
+    lifetime_s = _duration(parameters, _ROLE_S, _ROLE_MAX_S)
     own = arn_of(key.user, "role")
     if role and role != own:
         why = f"{arn_of(key.user)} cannot assume the role {role[:256]}. The only available role is {own}."
@@ -158,37 +160,37 @@ def _assume_role(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields
             read_session_policy(policy)
         except BadRequest as error:
             raise _Refused("MalformedPolicyDocument", error.reason) from None
-    made = sessions.issue(key, now_s, now_s + lasts_s, name, policy)
-    # To policies whoever uses these keys is the user: an ARN that they do not know would keep nobody out.
-    who: _Fields = [("AssumedRoleId", _user_id(key, name)), ("Arn", arn_of(key.user))]
-    return [_credentials(made), ("AssumedRoleUser", who)]
+    temporary = sessions.issue(key, now_s, now_s + lifetime_s, name, policy)
+    # Policies see the caller as the user, so that ARN is returned. A Deny on any other ARN would have no effect.
+    role_user: _Fields = [("AssumedRoleId", _user_id(key, name)), ("Arn", arn_of(key.user))]
+    return [_credentials(temporary), ("AssumedRoleUser", role_user)]
 
 
 def _user_id(key: AccessKey, session_name: str) -> str:
     return f"{key.user}:{session_name}" if session_name else key.user
 
 
-def _check_buyer(key: AccessKey, action: str) -> None:
+def _check_parent_key(key: AccessKey, action: str) -> None:
     if key.session is not None:
         raise _Refused("AccessDenied", f"Temporary credentials cannot be used to call {action}.", HTTPStatus.FORBIDDEN)
     if key.session_key is None:
-        raise _unserved("temporary credentials for this access key")
+        raise _not_implemented("temporary credentials for this access key")
 
 
-def _duration(parameters: _Parameters, usual: int, most: int) -> int:
-    """Seconds."""
-    text = parameters.get("DurationSeconds") or str(usual)
+def _duration(parameters: _Parameters, default: int, most: int) -> int:
+    """Returns the requested lifetime in seconds. Raises _Refused if it is out of range."""
+    text = parameters.get("DurationSeconds") or str(default)
     if not (text.isascii() and text.isdigit() and len(text) < 10 and _SHORTEST_S <= int(text) <= most):
         raise _invalid(f"DurationSeconds must be between {_SHORTEST_S} and {most}.")
     return int(text)
 
 
-def _credentials(made: sessions.TemporaryKey) -> tuple[str, Content]:
-    until = datetime.fromtimestamp(made.session.until_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+def _credentials(temporary: sessions.TemporaryKey) -> tuple[str, Content]:
+    until = datetime.fromtimestamp(temporary.session.until_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     return "Credentials", [
-        ("AccessKeyId", made.id),
-        ("SecretAccessKey", made.secret),
-        ("SessionToken", made.token),
+        ("AccessKeyId", temporary.id),
+        ("SecretAccessKey", temporary.secret),
+        ("SessionToken", temporary.token),
         ("Expiration", until),
     ]
 
@@ -198,4 +200,4 @@ _OPERATIONS: Mapping[str, tuple[Callable[[AccessKey, _Parameters, int], _Fields]
     "GetCallerIdentity": (_get_caller_identity, ()),
     "GetSessionToken": (_get_session_token, ("DurationSeconds",)),
 }
-"""And the parameters that each heeds."""
+"""The function of each action, and the parameters that it supports."""

@@ -1,4 +1,4 @@
-"""Operations on tags (tags.py) of objects and buckets."""
+"""The Get, Put and Delete operations for the tags of objects and buckets."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _XML = {"content-type": "application/xml"}
 
 
 def object_tags(call: Call) -> tuple[Tags, Mapping[str, str]]:
-    """(its tags, its headers). Raises S3Error."""
+    """Returns the object's tags and its headers. Raises S3Error."""
     headers = head_object(call)
     return tags.load(headers), headers
 
@@ -41,17 +41,17 @@ def delete_object(call: Call) -> Response:
 
 
 def replace_object_tags(call: Call, wanted: Tags) -> Mapping[str, str]:
-    """The headers that the object had. Raises S3Error."""
+    """Replaces the object's tags and returns its previous headers. Raises S3Error."""
     amend(call.environ, tag_values(wanted.items()))
     return _change_object(call, wanted)
 
 
 def _change_object(call: Call, wanted: Tags) -> Mapping[str, str]:
     headers = head_object(call)
-    answer = change_object(call, headers, lambda found: tags.stored(wanted, found))
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    response = change_object(call, headers, lambda found: tags.stored(wanted, found))
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     return headers
 
 
@@ -60,7 +60,7 @@ def _version(headers: Mapping[str, str]) -> dict[str, str]:
 
 
 def bucket_tags(call: Call) -> Tags | None:
-    """None where it has none. Raises S3Error."""
+    """Returns the bucket's tags, or None if it has none. Raises S3Error."""
     text = joined(OF_BUCKET, authorized_info(call).sysmeta)
     return None if text is None else tags.of_text(text)
 
@@ -84,7 +84,7 @@ def delete_bucket(call: Call) -> Response:
 
 
 def replace_bucket_tags(call: Call, wanted: Tags) -> None:
-    """Raises S3Error."""
+    """Replaces the bucket's tags. Raises S3Error."""
     _change_bucket(call, wanted, authorized_info(call))
 
 

@@ -1,11 +1,11 @@
-"""Tags of objects and buckets: small sets of names with values. Pure.
+"""Parsing, validation and encoding of the tags of objects and buckets. The module is pure.
 
-A set is written as in the header x-amz-tagging, `project=moon&owner=Jos%C3%A9`, by the order of keys, and stored in
+A tag set is encoded as in the header x-amz-tagging, `project=moon&owner=Jos%C3%A9`, sorted by key. It is stored in:
 
-    X-Object-Transient-Sysmeta-S3-Tags    of an object, as core/object_tags has it
-    X-Container-Sysmeta-S3-Tags           of a bucket, as core/long_values has it
+    X-Object-Transient-Sysmeta-S3-Tags    for an object, in the format of core/object_tags.py
+    X-Container-Sysmeta-S3-Tags           for a bucket, in the format of core/long_values.py
 
-Limits: docs.aws.amazon.com/AmazonS3/latest/userguide/object-tagging.html, and API_control_S3Tag.html beside the API.
+The limits are those of docs.aws.amazon.com/AmazonS3/latest/userguide/object-tagging.html and API_control_S3Tag.html.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from objstore.s3.errors import S3Error
 
 Tags = Mapping[str, str]
 OF_BUCKET = "s3-tags"
-"""Among the system metadata of its container."""
+"""The name of a bucket's tags in its container's system metadata."""
 OBJECT_TAGS_MAX, BUCKET_TAGS_MAX = 10, 50
 _KEY_MAX, _VALUE_MAX = 128, 256
 _PIECE = 4096
-"""Of one header: other servers take lines of 8 KiB."""
+"""The most characters in one header. Other servers accept lines of 8 KiB."""
 _CATEGORIES = "LNZ"
 _SIGNS = "_.:/=+-@"
 _RESERVED = "aws:"
 
 
 def of_document(body: bytes, most: int) -> Tags:
-    """The set in a request's document. Raises S3Error."""
+    """Parses the tags in a request's Tagging document. Raises S3Error."""
     sets = parsed(body, "Tagging").findall("TagSet")
     if len(sets) != 1:
         raise S3Error("MalformedXML", "Tagging must have exactly one TagSet.")
@@ -41,7 +41,7 @@ def of_document(body: bytes, most: int) -> Tags:
 
 
 def of_element(element: Element, most: int) -> Tags:
-    """The set in a TagSet, or in the Tags of a new bucket. Raises S3Error."""
+    """Parses the tags in a TagSet element, or in the Tags element of a new bucket. Raises S3Error."""
     pairs = []
     for tag in element:
         keys, values = tag.findall("Key"), tag.findall("Value")
@@ -52,7 +52,7 @@ def of_element(element: Element, most: int) -> Tags:
 
 
 def of_header(text: str) -> Tags:
-    """The set in the header x-amz-tagging. Raises S3Error."""
+    """Parses the tags in the header x-amz-tagging. Raises S3Error."""
     try:
         pairs = parse_qsl(text, keep_blank_values=True, errors="strict", max_num_fields=1000)
     except ValueError:
@@ -61,7 +61,7 @@ def of_header(text: str) -> Tags:
 
 
 def checked(pairs: Iterable[tuple[str, str]], most: int) -> Tags:
-    """(key, value) of each as a set, by the order of keys. Raises S3Error."""
+    """Validates (key, value) pairs and returns them as a tag set, sorted by key. Raises S3Error."""
     found: dict[str, str] = {}
     for key, value in pairs:
         if not 1 <= len(key) <= _KEY_MAX:
@@ -90,22 +90,24 @@ def shown(tags: Tags) -> bytes:
     return document("Tagging", [("TagSet", content)])
 
 
-# As they are stored
+# The stored form
 
 
 def text(tags: Tags) -> str:
-    """As in x-amz-tagging."""
+    """Encodes tags as in x-amz-tagging."""
     return "&".join([f"{quote(key, safe='')}={quote(value, safe='')}" for key, value in tags.items()])
 
 
 def of_text(text: str) -> Tags:
-    """The inverse of text()."""
+    """Decodes the result of text()."""
     return dict(decode_tags(text))
 
 
 def stored(tags: Tags, replaced: Iterable[str] = ()) -> dict[str, str]:
-    """Headers that store the set of an object; none for no tags. replaced: names of headers that are there: those that
-    the set does not need are emptied."""
+    """Returns the headers that store an object's tags. An empty set needs none.
+
+    replaced: The names of the existing headers. Tag headers that the new set does not need are set to ''.
+    """
     whole = text(tags)
     pieces = [whole[start : start + _PIECE] for start in range(0, len(whole), _PIECE)]
     emptied = {each: "" for each in replaced if each == TAGS_HEADER or each.startswith(f"{TAGS_HEADER}-")}
@@ -113,29 +115,32 @@ def stored(tags: Tags, replaced: Iterable[str] = ()) -> dict[str, str]:
 
 
 def load(headers: Mapping[str, str]) -> Tags:
-    """Of an object. headers: lower-case names, of an answer about it."""
+    """Returns an object's tags, given its response headers with lower-case names."""
     return dict(stored_tags(headers.get))
 
 
 def number(headers: Mapping[str, str]) -> int:
-    """How many tags load() finds."""
+    """Returns the number of tags that load() would find."""
     whole = encoded_tags(headers.get)
     return whole.count("&") + 1 if whole else 0
 
 
 def of_upload(environ: Mapping[str, str]) -> dict[str, str]:
-    """What x-amz-tagging of a PUT has stored with the object; environ keys. Raises S3Error."""
-    said = environ.get("HTTP_X_AMZ_TAGGING")
-    if not said:
+    """Returns the headers that store the x-amz-tagging of a PUT, as environ keys. Raises S3Error."""
+    header = environ.get("HTTP_X_AMZ_TAGGING")
+    if not header:
         return {}
-    return {environ_key(name): value for name, value in stored(of_header(said)).items()}
+    return {environ_key(name): value for name, value in stored(of_header(header)).items()}
 
 
 def of_copy(environ: Mapping[str, str], source: Mapping[str, str]) -> dict[str, str]:
-    """What a copy has stored with the target, as x-amz-tagging-directive says: the source's tags, or those of the
-    request; environ keys. source: headers of an answer about it, lower-case names. Raises S3Error."""
+    """Returns the headers that store the tags of a copy, as environ keys. Raises S3Error.
+
+    x-amz-tagging-directive selects the source's tags or the request's.
+    source: The source's response headers, with lower-case names.
+    """
     directive = environ.get("HTTP_X_AMZ_TAGGING_DIRECTIVE", "COPY")
     if directive not in ("COPY", "REPLACE"):
         raise S3Error("InvalidArgument", "x-amz-tagging-directive must be COPY or REPLACE.")
-    wanted = load(source) if directive == "COPY" else of_header(environ.get("HTTP_X_AMZ_TAGGING", ""))
-    return {environ_key(name): value for name, value in stored(wanted, source).items()}
+    tags = load(source) if directive == "COPY" else of_header(environ.get("HTTP_X_AMZ_TAGGING", ""))
+    return {environ_key(name): value for name, value in stored(tags, source).items()}

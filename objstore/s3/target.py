@@ -1,7 +1,7 @@
-"""Which bucket and key a request names, by its path or its host; and which names a bucket may have. Pure.
+"""Finds the bucket and key in a request's path or host, and validates bucket names. The module is pure.
 
-Both APIs have one port. A bucket of a name that begins a path of the Swift API, or of a page of this cluster, could
-not be reached without a signature: such names are refused when a bucket is made.
+Both APIs share one port. An unsigned request could not reach a bucket whose name is the first segment of a Swift API
+path or of another endpoint of the cluster, so CreateBucket refuses such names.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ KEY_BYTES_MAX = 1024
 TAKEN = frozenset(
     {"auth", "console", "crossdomain.xml", "endpoints", "healthcheck", "info", "metrics", "recon", "robots.txt"}
 )
-"""Names that begin other paths on this port. v1, v1.0 and their like are refused as well."""
+"""The first segments of other paths on this port. API versions such as v1 and v1.0 are reserved as well."""
 SUBRESOURCES = frozenset(
     {
         "abac", "accelerate", "acl", "analytics", "annotation", "annotations", "append", "attributes", "cors",
@@ -30,7 +30,7 @@ SUBRESOURCES = frozenset(
         "website",
     }
 )  # fmt: skip
-"""Parameters that name another thing than the object or bucket itself; tests compare them with AWS's own model."""
+"""The parameters that select a subresource instead of the object or bucket. Tests compare them with AWS's model."""
 _VERSION = re.compile(r"v[0-9]+(\.[0-9]+)?")
 _LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?")
 _ADDRESS = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+")
@@ -39,14 +39,14 @@ _SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
 
 
 class Target(NamedTuple):
-    """Text. bucket None: the service itself; key None: the bucket itself."""
+    """A bucket and a key, as text. Without a key the target is the bucket, and without a bucket it is the service."""
 
     bucket: str | None = None
     key: str | None = None
 
 
 def target_of(path: str, bucket_of_host: str | None) -> Target:
-    """path: percent-decoded, a WSGI string. Raises S3Error."""
+    """Returns the target of a request. The path is a percent-decoded WSGI string. Raises S3Error."""
     try:
         text = text_of(path).removeprefix("/")
     except InvalidName:
@@ -63,7 +63,7 @@ def target_of(path: str, bucket_of_host: str | None) -> Target:
 
 
 def bucket_of_host(host: str, domains: Collection[str]) -> str | None:
-    """The bucket that a Host header names: photos.s3.example with the domain s3.example. host: may have a port."""
+    """Returns the bucket in a Host header, which may have a port: photos for photos.s3.example under s3.example."""
     name = host.partition(":")[0].lower()
     for domain in domains:
         if name.endswith(domain) and len(name) > len(domain) and name[-len(domain) - 1] == ".":
@@ -72,12 +72,12 @@ def bucket_of_host(host: str, domains: Collection[str]) -> str | None:
 
 
 def is_taken(name: str) -> bool:
-    """Whether a path that begins with this is none of S3's."""
+    """Returns whether paths that begin with this name are reserved for something other than S3."""
     return name in TAKEN or _VERSION.fullmatch(name) is not None
 
 
 def is_bucket_name(name: str) -> bool:
-    """By docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html."""
+    """Applies the rules of docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html."""
     return (
         3 <= len(name) <= 63
         and all(_LABEL.fullmatch(label) for label in name.split("."))
@@ -88,7 +88,7 @@ def is_bucket_name(name: str) -> bool:
 
 
 def check_new_bucket(name: str) -> None:
-    """Raises S3Error for a name that no new bucket may have."""
+    """Raises S3Error if the name is reserved or is not a valid bucket name."""
     if is_taken(name):
         raise S3Error("InvalidBucketName", f"The bucket name {name!r} is reserved. Choose a different name.")
     if not is_bucket_name(name):

@@ -31,7 +31,7 @@ def shown_time(listed: str) -> str:
 
 
 def modified(headers: Mapping[str, str]) -> Timestamp:
-    """The modification time in whole seconds. headers: of a response about an object, with lower-case names."""
+    """Returns an object's modification time in whole seconds, given its response headers with lower-case names."""
     is_version = headers.get(_VERSION_ID, "null") != "null" or _NULL_VERSION in headers
     exact = (headers.get(WRITTEN) if is_version else None) or headers.get(CHANGED) or headers.get("x-timestamp")
     if exact:
@@ -71,5 +71,5 @@ def conditional_read(send: Callable[[Mapping[str, str]], SubResponse], condition
 
 
 def _date(value: str) -> int | None:
-    """Seconds since 1970, or None for an entity tag or any other text that is not an HTTP date."""
+    """Returns seconds since 1970, or None for an entity tag or any other text that is not an HTTP date."""
     return None if value.lstrip().startswith(('"', "W/")) else parse_http_date(value)

@@ -1,7 +1,7 @@
-"""Settings of buckets that nobody can make here. Terraform and others read all of them after every change; each says in
-S3's words that it is not configured, which for some is an error and for others an empty document.
+"""The bucket settings that this store does not support, reported as not configured.
 
-Making and deleting them has no operation, and is refused (routes.py).
+Terraform and other tools read all of them after every change. As in S3, the response is an error for some settings and
+an empty document for others. Requests to set or delete them have no operation and are refused (s3/routes.py).
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ _DOCUMENTS: dict[str, tuple[str, Content]] = {
     "notification": ("NotificationConfiguration", ""),
     "requestPayment": ("RequestPaymentConfiguration", [("Payer", "BucketOwner")]),
 }
-"""The root of each document, and what is in it."""
+"""The root element and the content of each document."""
 _LISTS = {
     "analytics": "ListBucketAnalyticsConfigurationResult",
     "intelligent-tiering": "ListBucketIntelligentTieringConfigurationsOutput",
     "inventory": "ListInventoryConfigurationsResult",
     "metrics": "ListMetricsConfigurationsResult",
 }
-"""Of these a bucket may have many. The request names one by its id, or asks for the list."""
+"""The settings of which a bucket can have many. A request names one by its id, or lists them."""
 
 
 def _missing(code: str, call: Call) -> Response:

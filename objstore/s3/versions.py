@@ -1,7 +1,7 @@
-"""Versions of a bucket's objects: GetBucketVersioning, PutBucketVersioning and ListObjectVersions.
+"""GetBucketVersioning, PutBucketVersioning and ListObjectVersions.
 
-The container's own listing and that of its versions become one page below (middleware/versioning/containers.py),
-wherever in the bucket it begins.
+The versioning filter merges the container's listing and that of its versions into one page, wherever in the bucket the
+page begins (middleware/versioning/containers.py).
 """
 
 from __future__ import annotations
@@ -27,32 +27,32 @@ _DELETED_TYPE = "application/x-deleted;"
 
 
 def versioning(call: Call) -> Response:
-    # The newest answer: whoever has just switched it asks at once.
-    answer = call.ask("HEAD", headers={"X-Newest": "true"})
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
-    said = answer.headers.get(_ENABLED.lower(), "").lower()
-    content: list[tuple[str, Content]] = [("Status", state) for state, value in _STATES.items() if value == said]
+    # Clients read the state right after changing it, so the newest replica is used.
+    response = call.ask("HEAD", headers={"X-Newest": "true"})
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    enabled = response.headers.get(_ENABLED.lower(), "").lower()
+    content: list[tuple[str, Content]] = [("Status", state) for state, value in _STATES.items() if value == enabled]
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("VersioningConfiguration", content))
 
 
 def switch(call: Call) -> Response:
-    wanted = parsed(call.body(), "VersioningConfiguration")
-    if text_in(wanted, "MfaDelete") not in (None, "", "Disabled"):
+    configuration = parsed(call.body(), "VersioningConfiguration")
+    if text_in(configuration, "MfaDelete") not in (None, "", "Disabled"):
         raise unserved("MfaDelete")
-    state = text_in(wanted, "Status")
+    state = text_in(configuration, "Status")
     if state is None:
         raise S3Error("IllegalVersioningConfigurationException")
     if state not in _STATES:
         raise S3Error("MalformedXML", f"Status must be Enabled or Suspended, not {state[:64]!r}.")
-    answer = call.ask("POST", headers={_ENABLED: _STATES[state]})
-    if answer.status == HTTPStatus.PRECONDITION_FAILED:
-        answer.discard()
+    response = call.ask("POST", headers={_ENABLED: _STATES[state]})
+    if response.status == HTTPStatus.PRECONDITION_FAILED:
+        response.discard()
         raise unserved("versioning")
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     return Response(HTTPStatus.OK)
 
 
@@ -64,14 +64,14 @@ def list_versions(call: Call) -> Response:
     if id_marker == "":
         raise S3Error("InvalidArgument", "version-id-marker must not be empty.")
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
-    most = limit_of(call, "max-keys", call.settings.max_bucket_listing)
+    limit = limit_of(call, "max-keys", call.settings.max_bucket_listing)
     is_encoded = is_url_encoded(call)
     marker, position = common_prefix(key_marker, prefix, delimiter), ""
     if not marker:
         marker, position = key_marker, _position(call, key_marker) if id_marker == _NULL else id_marker or ""
-    rows = _rows(call, max(most, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter)
-    page = rows[:most]
-    is_truncated = 0 < most < len(rows)
+    rows = _rows(call, max(limit, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter)
+    page = rows[:limit]
+    is_truncated = 0 < limit < len(rows)
 
     encode = quoted if is_encoded else str
     head: list[tuple[str, Content]] = [
@@ -86,7 +86,7 @@ def list_versions(call: Call) -> Response:
         if "name" in last:
             head.append(("NextVersionIdMarker", _position_of(last)))
     head += [
-        ("MaxKeys", most),
+        ("MaxKeys", limit),
         *([("Delimiter", encode(delimiter))] if delimiter else []),
         *([("EncodingType", "url")] if is_encoded else []),
         ("IsTruncated", is_truncated),
@@ -97,40 +97,40 @@ def list_versions(call: Call) -> Response:
 
 
 def _rows(call: Call, limit: int, prefix: str, **others: str) -> list[Row]:
-    """Raises S3Error."""
+    """Returns the rows of one page of the versions listing. Raises S3Error."""
     parameters = {"limit": str(limit), "prefix": prefix, **others}
     query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-    answer = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.TAKES_ROWS: True})
-    if answer.status == HTTPStatus.BAD_REQUEST:
-        answer.discard()
+    response = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.TAKES_ROWS: True})
+    if response.status == HTTPStatus.BAD_REQUEST:
+        response.discard()
         raise S3Error("InvalidArgument", "The version id is not valid.")
-    if not answer.is_success:
-        raise call.failure(answer)
+    if not response.is_success:
+        raise call.failure(response)
     try:
-        return rows_of(answer)
+        return rows_of(response)
     except (ValueError, BodyTooLarge):
         raise S3Error("InternalError") from None
 
 
 def _position_of(row: Row) -> str:
-    """Where the listing goes on after a version. The id `null` does not say where among the others it lies."""
+    """Returns the marker that continues the listing after a version. The id `null` does not give its position."""
     return str(row.get("position", row["version_id"]))
 
 
 def written_at(call: Call, key: str, version_id: str) -> Timestamp:
-    """When a stored version or delete marker was written; ZERO if the null version is gone. Raises S3Error."""
+    """Returns when a version or delete marker was written, or ZERO if the null version is gone. Raises S3Error."""
     position = _position(call, key) if version_id == _NULL else version_id
     return ZERO if position == _NULL else Timestamp.parse(position)
 
 
 def _written(row: Row) -> str:
-    """When a version was written. The row's own time moves when its tags or its ACL change."""
+    """Returns when a version was written. The row's own time changes with its tags or its ACL."""
     position = _position_of(row)
     return str(row["last_modified"]) if position == _NULL else Timestamp.parse(position).isoformat
 
 
 def _position(call: Call, key: str) -> str:
-    """That of a key's null version."""
+    """Returns the position of a key's null version in the listing, or `null` if it has none."""
     position = ""
     while True:
         limit = call.settings.max_bucket_listing
@@ -145,7 +145,7 @@ def _position(call: Call, key: str) -> str:
 
 
 def _shown(rows: list[Row], owner: str, *, is_encoded: bool) -> str:
-    """Versions, delete markers and common prefixes."""
+    """Renders the versions, delete markers and common prefixes of a page."""
     encode = quoted if is_encoded else escaped
     shown_owner = element("Owner", [("ID", owner), ("DisplayName", owner)])
     versions, prefixes = [], []

@@ -1,1 +1,4 @@
-"""Who may do what: ACLs, bucket policies, the block of public access, and ownership. Rules: core/bucket_access."""
+"""The S3 operations on access settings: ACLs, bucket policies, the public access block and object ownership.
+
+This package reads and stores the settings. objstore.authz enforces them.
+"""

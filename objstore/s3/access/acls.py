@@ -1,7 +1,7 @@
-"""ACLs: PutBucketAcl, GetBucketAcl, PutObjectAcl and GetObjectAcl.
+"""PutBucketAcl, GetBucketAcl, PutObjectAcl and GetObjectAcl.
 
-A bucket has one ACL for both APIs. What the lists of the Storage API can say stands there as well (who may write); a
-list that is set there takes the place of an ACL that was set here.
+A bucket has one ACL for both APIs. Write grants, which the Swift API can express, are also stored in X-Container-Write.
+An ACL that is set through the Swift API replaces one that was set here.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from objstore.s3.sharing import require_name
 
 
 def get_of_bucket(call: Call) -> Response:
-    return _answer(bucket_grants(call, authorized_info(call)))
+    return _response(bucket_grants(call, authorized_info(call)))
 
 
 def put_of_bucket(call: Call) -> Response:
     info = authorized_info(call)
     access = access_of(call, info)
     current = bucket_grants(call, info)
-    grants = _wanted(call, current, access, CANNED_OF_BUCKETS)
+    grants = _requested_grants(call, current, access, CANNED_OF_BUCKETS)
     if not grants.is_like(current) or lists_say_more(info.read_acl):
         values, headers = stored_acl(grants)
         if OLD_ACL in info.sysmeta:
@@ -44,24 +44,24 @@ def put_of_bucket(call: Call) -> Response:
 
 
 def get_of_object(call: Call) -> Response:
-    return _answer(_object_grants(call, head_object(call)))
+    return _response(_object_grants(call, head_object(call)))
 
 
 def put_of_object(call: Call) -> Response:
     headers = head_object(call)
     access = access_of(call, call.bucket_info)
     current = _object_grants(call, headers)
-    grants = _wanted(call, current, access, CANNED_OF_OBJECTS)
+    grants = _requested_grants(call, current, access, CANNED_OF_OBJECTS)
     if not grants.is_like(current):
-        answer = change_object(call, headers, lambda _: {OBJECT_ACL: grants.dump()}, is_authorized=True)
-        if not answer.is_success:
-            raise call.failure(answer)
-        answer.discard()
+        response = change_object(call, headers, lambda _: {OBJECT_ACL: grants.dump()}, is_authorized=True)
+        if not response.is_success:
+            raise call.failure(response)
+        response.discard()
     return Response(HTTPStatus.OK)
 
 
 def bucket_grants(call: Call, info: ContainerInfo) -> Grants:
-    """The ACL of a bucket, as it is shown: that of S3, or what the lists of the Storage API say."""
+    """Returns the ACL that is shown for a bucket: its S3 ACL, or else a translation of its Swift ACLs."""
     access = access_of(call, info)
     if access.ownership == ENFORCED:
         return Grants.private(call.owner)
@@ -74,8 +74,8 @@ def _object_grants(call: Call, headers: dict[str, str]) -> Grants:
     return object_grants(headers) or Grants.private(call.owner)
 
 
-def _wanted(call: Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:
-    """What a Put…Acl asks for. Raises S3Error."""
+def _requested_grants(call: Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:
+    """Returns the ACL that a PutBucketAcl or PutObjectAcl request specifies. Raises S3Error."""
     body, owner = call.body(), current.owner
     if access.ownership == ENFORCED:
         raise S3Error("AccessControlListNotSupported")
@@ -92,7 +92,7 @@ def _wanted(call: Call, current: Grants, access: BucketAccess, canned: frozenset
     return grants
 
 
-def _answer(grants: Grants) -> Response:
+def _response(grants: Grants) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("AccessControlPolicy", shown(grants)))
 
 

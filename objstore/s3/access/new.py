@@ -1,4 +1,4 @@
-"""The ACL, the owner and the block of public access that new buckets and objects get."""
+"""The initial ACL, owner and public access block of new buckets and objects."""
 
 from __future__ import annotations
 
@@ -26,8 +26,11 @@ _OWNERSHIP = "HTTP_X_AMZ_OBJECT_OWNERSHIP"
 
 
 def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
-    """What CreateBucket stores with the container: by the request's headers, and by what new buckets get here. sysmeta:
-    what it has besides. Raises S3Error."""
+    """Returns the headers that CreateBucket stores with the container. Raises S3Error.
+
+    The headers follow from the request's own headers and from the defaults for new buckets.
+    sysmeta: Further system metadata to store.
+    """
     assert call.signed is not None
     owner = call.signed.key.owner
     ownership = call.environ.get(_OWNERSHIP, "")
@@ -52,19 +55,21 @@ def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]
 
 
 def new_object_headers(call: Call) -> dict[str, str]:
-    """What a PUT or copy stores with the object, as environ keys; nothing for one that is its bucket owner's alone, as
-    most are. Raises S3Error."""
+    """Returns the access headers that a PUT or copy stores with the object, as environ keys. Raises S3Error.
+
+    The result is empty for an object that is private to the bucket's owner, which is the usual case.
+    """
     key = call.signed.key if call.signed is not None else None
     is_own = key is not None and key.account == call.account
-    says = has_headers(call)
-    if is_own and not says:
+    has_acl = has_headers(call)
+    if is_own and not has_acl:
         return {}
     access = access_of(call, call.bucket_info)
     writer = call.owner if key is None or is_own else key.owner
-    owner = _owner_of_new(call, writer, access, says=says)
+    owner = _owner_of_new(call, writer, access, has_acl=has_acl)
     grants = of_headers(call, owner, call.owner, CANNED_OF_OBJECTS) or Grants.private(owner)
     if access.ownership == ENFORCED:
-        if says and not (grants.is_private and call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL)):
+        if has_acl and not (grants.is_private and call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL)):
             raise S3Error("AccessControlListNotSupported")
         return {}
     check_public(grants, access)
@@ -73,8 +78,12 @@ def new_object_headers(call: Call) -> dict[str, str]:
     return {environ_key(OBJECT_ACL): grants.dump()}
 
 
-def _owner_of_new(call: Call, writer: str, access: BucketAccess, *, says: bool) -> str:
-    """Who owns what a writer brings. Who says nothing of an ACL leaves it to the bucket, unless that has a rule."""
+def _owner_of_new(call: Call, writer: str, access: BucketAccess, *, has_acl: bool) -> str:
+    """Returns the owner of a new object.
+
+    The bucket's ownership setting decides. Without that setting, the writer owns the object only if the request
+    specifies an ACL.
+    """
     gives_away = call.environ.get("HTTP_X_AMZ_ACL") == OWNER_FULL_CONTROL
-    is_writers = {ENFORCED: False, PREFERRED: not gives_away, WRITER: True}.get(access.ownership, says)
+    is_writers = {ENFORCED: False, PREFERRED: not gives_away, WRITER: True}.get(access.ownership, has_acl)
     return writer if is_writers else call.owner

@@ -37,7 +37,7 @@ def put(call: Call) -> Response:
 
 
 def _check_denied_accounts(call: Call, policy: Policy) -> None:
-    """Raises S3Error for a Deny that names an account as the Swift API does, AUTH_test: its users would not match."""
+    """Raises S3Error for a Deny that uses an account's Swift name, such as AUTH_test, which matches no user."""
     prefix = call.account.removesuffix(call.owner)
     for statement in policy.statements:
         for name in sorted(statement.principals) if prefix and not statement.allows else ():
@@ -68,7 +68,7 @@ def delete(call: Call) -> Response:
 
 
 def status(call: Call) -> Response:
-    """Whether anonymous clients get in, by policy or ACL. Raises S3Error where there is no policy, as AWS does."""
+    """Reports whether the policy or the ACL makes the bucket public. As in AWS, a missing policy is an error."""
     info = authorized_info(call)
     access = access_of(call, info)
     if access.policy is None:

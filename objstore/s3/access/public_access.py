@@ -1,4 +1,4 @@
-"""The block of public access, and who owns the objects of a bucket: Put, Get and Delete of both."""
+"""The Put, Get and Delete operations for a bucket's public access block and for its ownership controls."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ _XML = "application/xml"
 def put_block(call: Call) -> Response:
     authorized_info(call)
     content = parsed(call.body(), "PublicAccessBlockConfiguration")
-    said = {name: (text_in(content, name) or "false").lower() for name in BLOCKS}
-    if not set(said.values()) <= {"true", "false"}:
+    values = {name: (text_in(content, name) or "false").lower() for name in BLOCKS}
+    if not set(values.values()) <= {"true", "false"}:
         raise S3Error("MalformedXML")
-    store(call, {BLOCK: ",".join(name for name in BLOCKS if said[name] == "true") or NO_BLOCKS})
+    store(call, {BLOCK: ",".join(name for name in BLOCKS if values[name] == "true") or NO_BLOCKS})
     return Response(HTTPStatus.OK)
 
 
@@ -42,12 +42,12 @@ def delete_block(call: Call) -> Response:
 def put_ownership(call: Call) -> Response:
     info = authorized_info(call)
     rules = parsed(call.body(), "OwnershipControls").findall("Rule")
-    wanted = text_in(rules[0], "ObjectOwnership") if len(rules) == 1 else None
-    if wanted not in OWNERSHIPS:
+    ownership = text_in(rules[0], "ObjectOwnership") if len(rules) == 1 else None
+    if ownership not in OWNERSHIPS:
         raise S3Error("MalformedXML")
-    if wanted == ENFORCED and not bucket_grants(call, info).is_private:
+    if ownership == ENFORCED and not bucket_grants(call, info).is_private:
         raise S3Error("InvalidBucketAclWithObjectOwnership")
-    store(call, {OWNERSHIP: wanted})
+    store(call, {OWNERSHIP: ownership})
     return Response(HTTPStatus.OK)
 
 

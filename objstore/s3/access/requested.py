@@ -1,4 +1,4 @@
-"""The ACL that a request asks for: by a canned name, by grants in headers, or by a document."""
+"""Parsing and rendering of ACLs. A request specifies an ACL by a canned name, by grant headers or by an XML body."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _GRANTS = {
 _GRANTEE = re.compile(r'\s*(id|uri|emailAddress)\s*=\s*(?:"([^"]*)"|([^",\s]+))\s*')
 _ACCOUNT_BYTES_MAX = 256
 STORED_CHARACTERS_MAX = 8000
-"""Of an ACL as it is stored, in one value."""
+"""The maximum length of a stored ACL, which must fit into one header value."""
 
 
 def has_headers(call: Call) -> bool:
@@ -40,8 +40,11 @@ def has_headers(call: Call) -> bool:
 def of_headers(
     call: Call, owner: str, bucket_owner: str, canned: Collection[str], current: Grants | None = None
 ) -> Grants | None:
-    """None: the request says nothing of an ACL. canned: the names that there are. current: the ACL that is
-    being replaced. Raises S3Error."""
+    """Returns the ACL in the request's headers, or None if they specify none. Raises S3Error.
+
+    canned: The names of the canned ACLs that are valid for this resource.
+    current: The ACL that is being replaced.
+    """
     name = call.environ.get(_CANNED)
     given = [(key, permission) for key, permission in _GRANTS.items() if key in call.environ]
     if name is not None:
@@ -96,7 +99,7 @@ def _grantees(header: str) -> Iterator[str]:
 
 
 def _grantee(kind: str, value: str) -> str:
-    """The stored name of a grantee. kind: id, uri or emailAddress. Raises S3Error."""
+    """Returns the stored name of a grantee. The kind is id, uri or emailAddress. Raises S3Error."""
     if kind == "emailAddress":
         raise S3Error("UnresolvableGrantByEmailAddress")
     if kind == "uri":
@@ -109,7 +112,10 @@ def _grantee(kind: str, value: str) -> str:
 
 
 def of_document(body: bytes, owner: str) -> Grants:
-    """owner: of the bucket or object, who stays its owner. Raises S3Error."""
+    """Parses an AccessControlPolicy document. Raises S3Error.
+
+    owner: The current owner of the bucket or object, which the document cannot change.
+    """
     root = parsed(body, "AccessControlPolicy")
     stated = root.find("Owner")
     if stated is not None and text_in(stated, "ID") != owner:
@@ -138,7 +144,7 @@ def _checked(grants: Grants) -> Grants:
 
 
 def shown(grants: Grants) -> Content:
-    """The content of an AccessControlPolicy. As in AWS, grants to groups come first."""
+    """Returns the content of an AccessControlPolicy. As in AWS, grants to groups come first."""
     ordered = sorted(grants.grants, key=lambda each: each.grantee not in GROUPS)
     listed: list[tuple[str, Content]] = [
         ("Grant", [_shown_grantee(each.grantee), ("Permission", each.permission)]) for each in ordered

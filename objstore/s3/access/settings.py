@@ -1,4 +1,4 @@
-"""Settings of a bucket about access: read and stored as system metadata of its container."""
+"""Reading and storing a bucket's access settings, which are system metadata of its container."""
 
 from __future__ import annotations
 
@@ -16,12 +16,11 @@ _PREFIX = "x-container-sysmeta-"
 
 
 def authorized_info(call: Call) -> ContainerInfo:
-    """What is known of the bucket at this moment, once it is sure that the client may do what it asks. Raises
-    S3Error."""
-    answer = call.ask("HEAD")
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    """Authorizes the client's operation, then returns fresh information about the bucket. Raises S3Error."""
+    response = call.ask("HEAD")
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     return call.info(call.account, call.bucket, fresh=True)
 
 
@@ -30,24 +29,27 @@ def access_of(call: Call, info: ContainerInfo) -> BucketAccess:
 
 
 def store(call: Call, values: Mapping[str, str], headers: Mapping[str, str] | None = None) -> None:
-    """values: system metadata by lower-case names, '' to remove it. headers: further ones of the container. Raises
-    S3Error."""
+    """Updates the bucket's system metadata. Raises S3Error.
+
+    values: System metadata by lower-case name. An empty value removes the item.
+    headers: Further headers to set on the container.
+    """
     named = {f"{_PREFIX}{name}": value for name, value in values.items()}
-    answer = call.ask("POST", headers={**named, **(headers or {})}, is_authorized=True)
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    response = call.ask("POST", headers={**named, **(headers or {})}, is_authorized=True)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
 
 
 def store_text(call: Call, name: str, text: str, info: ContainerInfo) -> None:
-    """A text of any length. info: tells what is there already."""
+    """Stores a long text in pieces, and removes the pieces of the previous text that info shows to be left over."""
     pieces = pieces_of(name, text)
     left = {old: "" for old in info.sysmeta if old.startswith(f"{name}-") and old not in pieces}
     store(call, pieces | left)
 
 
 def pieces_of(name: str, text: str) -> dict[str, str]:
-    """System metadata that holds a text of any length. Raises S3Error."""
+    """Returns the items of system metadata that hold a long text. Raises S3Error if the text is too long."""
     try:
         return cut(name, text)
     except BadRequest as error:
@@ -60,6 +62,6 @@ def check_public(grants: Grants, access: BucketAccess) -> None:
 
 
 def stored_acl(grants: Grants) -> tuple[dict[str, str], dict[str, str]]:
-    """(system metadata, lists of the Storage API) that hold a bucket's ACL."""
+    """Returns the system metadata and the Swift ACL headers that together store a bucket's ACL."""
     lists = {"x-container-read": "", "x-container-write": grants.write_list}
     return {ACL: "" if grants.is_private else grants.dump()}, lists

@@ -1,1 +1,1 @@
-"""Multipart uploads: begun, filled part by part, and completed, which makes an object that joins the parts."""
+"""Multipart uploads. A client creates an upload, sends its parts, and completes it, which joins them into an object."""

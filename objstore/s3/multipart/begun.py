@@ -1,4 +1,4 @@
-"""Uploads of a bucket that have begun, in the order of listings: ours, and those that Swift's own S3 API has left."""
+"""Enumerates a bucket's open uploads in listing order, including those that Swift's own S3 API created."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _AFTER_NUMBERS, _AFTER_IDS = ":", "~"
 
 
 class Begun(NamedTuple):
-    """modified: as in listings of the Storage API. kind: None where it is not known."""
+    """An upload in progress. modified has the format of Swift listings, and kind is None if it is unknown."""
 
     key: str
     upload: str = ""
@@ -32,7 +32,7 @@ class Begun(NamedTuple):
 
 
 def own_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
-    """Those behind the markers. Raises S3Error."""
+    """Yields this store's open uploads after the markers. Raises S3Error."""
     marker = upload_name(State.OPEN, key_marker, upload_marker or AFTER_IDS) if key_marker else ""
     while True:
         query = f"format=json&prefix={quoted(State.OPEN.prefix + prefix)}&marker={quoted(marker)}"
@@ -50,22 +50,23 @@ def own_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) ->
 
 
 def swifts_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> list[Begun]:
-    """The same, of those that Swift's own S3 API has begun. Their parts lie among them, and are stepped over."""
+    """Returns the uploads after the markers that Swift's own S3 API created. Their parts are listed too, and
+    skipped."""
     container = swifts_container(call.bucket)
     if not call.info(call.account, container).exists:
         return []
     after = (key_marker, upload_marker or _AFTER_IDS) if key_marker else ("", "")
     marker = key_marker
-    begun: list[Begun] = []
+    uploads: list[Begun] = []
     while True:
         query = f"format=json&prefix={quoted(prefix)}&marker={quoted(marker)}"
         rows = rows_of(call, call.ask("GET", bucket=container, query=query))
         for row in rows:
             found = _SWIFTS_MARKER(row["name"])
             if found is not None and (found[1], found[2]) > after:
-                begun.append(Begun(found[1], found[2], row["last_modified"]))
+                uploads.append(Begun(found[1], found[2], row["last_modified"]))
         if not rows:
-            return sorted(begun)
+            return sorted(uploads)
         marker = rows[-1]["name"]
         part = _SWIFTS_PART(marker)
         if part is not None:

@@ -1,7 +1,8 @@
-"""Which checksum the object of an upload gets, and what it is once the parts are known. Pure.
+"""The choice of checksum for a multipart object, and its computation from the parts. The module is pure.
 
-A client chooses when it begins the upload: an algorithm, and whether the checksum is of the whole object or of the
-checksums of its parts. Who says nothing gets the CRC64NVME of the whole, as with AWS.
+When a client creates an upload, it chooses an algorithm and whether the checksum covers the whole object or the
+checksums of the parts. As in AWS, the default is the CRC64NVME of the whole object.
+
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-integrity-upload.html.
 """
 
@@ -25,12 +26,12 @@ _TYPES = {
     "sha1": (COMPOSITE,),
     "sha256": (COMPOSITE,),
 }
-"""What each can be; the first is meant where nothing is said."""
+"""The checksum types that each algorithm supports. The first is the default."""
 
 
 @dataclass(frozen=True, slots=True)
 class ChecksumKind:
-    """is_chosen: a client asked for it."""
+    """A checksum algorithm and type. is_chosen is true if the client requested them."""
 
     algorithm: str = "crc64nvme"
     type: str = FULL_OBJECT
@@ -38,7 +39,7 @@ class ChecksumKind:
 
     @classmethod
     def of_request(cls, environ: Mapping[str, Any]) -> ChecksumKind:
-        """As CreateMultipartUpload says it. Raises S3Error."""
+        """Returns the kind that a CreateMultipartUpload request specifies. Raises S3Error."""
         named: str = environ.get("HTTP_X_AMZ_CHECKSUM_ALGORITHM", "")
         type_: str = environ.get("HTTP_X_AMZ_CHECKSUM_TYPE", "").upper()
         if not named:
@@ -55,19 +56,20 @@ class ChecksumKind:
 
     @property
     def stored(self) -> str:
-        """As it stands with the upload."""
+        """The text that is stored with the upload."""
         return f"{self.algorithm}; type={self.type}; chosen={'yes' if self.is_chosen else 'no'}"
 
     @classmethod
     def load(cls, text: str) -> ChecksumKind | None:
-        """None for an upload that knows none: one of Swift's own S3 API."""
+        """Parses the stored text. Returns None for an upload of Swift's own S3 API, which has no checksum."""
         algorithm, parameters = split(text)
         if algorithm not in _TYPES:
             return None
         return cls(algorithm, parameters.get("type", FULL_OBJECT), is_chosen=parameters.get("chosen") == "yes")
 
     def of_parts(self, parts: Sequence[tuple[Checksum | None, int]]) -> Checksum | None:
-        """The object's checksum, from the checksum and size of each part; None where a part has no such checksum."""
+        """Computes the object's checksum from each part's checksum and size. Returns None if a part lacks that
+        checksum."""
         values = []
         for checksum, size in parts:
             if checksum is None or checksum.algorithm != self.algorithm:

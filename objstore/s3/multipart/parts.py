@@ -36,7 +36,7 @@ _ROW_ETAG = title(ROW_ETAG)
 
 
 def put(call: Call) -> Response:
-    """Of a body, or of some bytes of another object."""
+    """Handles UploadPart, and UploadPartCopy if the request names a copy source."""
     number = _number(call)
     upload = continued_upload(call)
     if SOURCE_HEADER in call.environ:
@@ -51,7 +51,7 @@ def put(call: Call) -> Response:
         why = f"This upload uses the checksum algorithm {kind.algorithm.upper()}, not {str(stated).upper()}."
         raise S3Error("InvalidRequest", why)
     md5 = checksums.md5_of_header(call.environ)
-    _, etag = _stored(call, upload, number, call.payload, kind, {} if md5 is None else {"HTTP_ETAG": md5})
+    _, etag = _store_part(call, upload, number, call.payload, kind, {} if md5 is None else {"HTTP_ETAG": md5})
     headers = {"etag": f'"{etag}"'}
     checksum = call.payload.checksum or (call.payload.found if kind is not None and kind.is_chosen else None)
     if checksum is not None:
@@ -60,7 +60,7 @@ def put(call: Call) -> Response:
 
 
 def _number(call: Call) -> int:
-    """Raises S3Error."""
+    """Returns the validated partNumber. Raises S3Error."""
     text = call.query.get("partNumber", "")
     is_number = text.isascii() and text.isdigit() and len(text) < 10
     if not is_number or not 1 <= int(text) <= call.settings.max_upload_part_num:
@@ -69,27 +69,27 @@ def _number(call: Call) -> int:
     return int(text)
 
 
-def _stored(
+def _store_part(
     call: Call, upload: Upload, number: int, payload: Payload, kind: ChecksumKind | None, headers: Mapping[str, str]
 ) -> tuple[SubResponse, str]:
-    """The answer to a part's PUT, which has gone well, and the part's ETag. Raises S3Error."""
+    """Stores a part, and returns the successful response and the part's ETag. Raises S3Error."""
     if kind is not None:
         payload.find(kind.algorithm)
-    end = _End(upload, number, payload)
+    end = _CommitHooks(upload, number, payload)
     facts = {**upload.place(upload.part_name(number)), keys.UPLOAD_FOOTERS: end, keys.BEFORE_COMMIT: end.refusal}
     headers = {**_TYPE, environ_key(KEY): quoted(call.key), **headers}
-    answer = call.forward("PUT", headers=headers, has_body=True, facts=facts)
-    if not answer.is_success:
+    response = call.forward("PUT", headers=headers, has_body=True, facts=facts)
+    if not response.is_success:
         if end.problem is not None:
-            answer.discard()
+            response.discard()
             raise end.problem
-        raise call.failure(answer)
-    answer.discard()
-    return answer, call.stored_etag(answer, headers.get("HTTP_ETAG"))
+        raise call.failure(response)
+    response.discard()
+    return response, call.stored_etag(response, headers.get("HTTP_ETAG"))
 
 
-class _End:
-    """What the proxy asks when the body of a part has come. problem: why the part was refused."""
+class _CommitHooks:
+    """The callbacks that the proxy runs when a part's body has arrived. problem is the reason for a refusal."""
 
     def __init__(self, upload: Upload, number: int, payload: Payload) -> None:
         self.problem: S3Error | None = None
@@ -98,7 +98,7 @@ class _End:
         self._payload = payload
 
     def refusal(self) -> Response | None:
-        """http.hooks.BeforeCommit: what is wrong with the body, or that the part it replaces cannot be noted."""
+        """Refuses the part if its body is invalid or its replacement cannot be recorded. Implements BeforeCommit."""
         refused = self._payload.refusal()
         if refused is not None:
             return refused
@@ -110,8 +110,10 @@ class _End:
         return None
 
     def footers(self) -> Mapping[str, str]:
-        """http.environ.UploadFooters: the checksum, for the part itself and for its row, so that whoever completes the
-        upload asks no part."""
+        """Returns the checksum for the part and its listing row. Implements UploadFooters.
+
+        With the checksum in the row, completing the upload needs no request for each part.
+        """
         found = self._payload.found
         if found is None:
             return self._payload.footers()
@@ -134,11 +136,11 @@ def _copy(call: Call, upload: Upload, number: int) -> Response:
         if not read.is_success:
             raise call.failure(read)
         call.payload = Payload(IteratorInput(read.body, span.size), size=span.size)
-        answer, etag = _stored(call, upload, number, call.payload, kind, {"CONTENT_LENGTH": str(span.size)})
+        response, etag = _store_part(call, upload, number, call.payload, kind, {"CONTENT_LENGTH": str(span.size)})
     finally:
         read.close()
     content: list[tuple[str, Content]] = [
-        ("LastModified", shown_time(modified(answer.headers).isoformat)),
+        ("LastModified", shown_time(modified(response.headers).isoformat)),
         ("ETag", f'"{etag}"'),
     ]
     if kind is not None and kind.is_chosen and call.payload.found is not None:
@@ -150,7 +152,7 @@ def _copy(call: Call, upload: Upload, number: int) -> Response:
 
 
 def _span(call: Call, size: int) -> Span:
-    """The bytes of a source that the client wants. Raises S3Error."""
+    """Returns the byte range of the source that the client requests. Raises S3Error."""
     text = call.environ.get("HTTP_X_AMZ_COPY_SOURCE_RANGE")
     if text is None:
         span = Span(0, size)
@@ -169,21 +171,21 @@ def _span(call: Call, size: int) -> Span:
 
 def list_parts(call: Call) -> Response:
     upload = Upload.of(call)
-    begun = upload.begun()
-    kind = kind_of(begun)
-    most = limit_of(call, "max-parts", call.settings.max_parts_listing)
+    upload_headers = upload.begun()
+    kind = kind_of(upload_headers)
+    limit = limit_of(call, "max-parts", call.settings.max_parts_listing)
     marker = limit_of(call, "part-number-marker", PART_NUMBER_MAX) if call.query.get("part-number-marker") else 0
-    found = upload.current_parts(marker, most + 1)
-    shown, is_truncated = found[:most], 0 < most < len(found)
+    found = upload.current_parts(marker, limit + 1)
+    shown, is_truncated = found[:limit], 0 < limit < len(found)
     content: list[tuple[str, Content]] = [
         ("Bucket", call.bucket),
         ("Key", call.key),
         ("UploadId", upload.id),
-        *Parties.load(begun.get(KIND, "")).elements(call.owner),
+        *Parties.load(upload_headers.get(KIND, "")).elements(call.owner),
         ("StorageClass", "STANDARD"),
         ("PartNumberMarker", marker),
         ("NextPartNumberMarker", shown[-1].number if shown else marker),
-        ("MaxParts", most),
+        ("MaxParts", limit),
         ("IsTruncated", is_truncated),
         *kind_elements(kind),
     ]

@@ -29,7 +29,7 @@ _STORED_BYTES_MAX = 4096
 
 
 def stored_headers(call: Call) -> dict[str, str]:
-    """What CreateMultipartUpload stores with the upload, as environ keys."""
+    """Returns the headers that CreateMultipartUpload stores with the upload, as environ keys."""
     request: S3Request = call.environ[S3_REQUEST]
     kept = {key: value for key, value in request.values.items() if key.startswith("s3:x-amz-")}
     text = urlencode({key: value for key, value in kept.items() if key not in _OF_EACH_REQUEST}, doseq=True)
@@ -37,7 +37,7 @@ def stored_headers(call: Call) -> dict[str, str]:
 
 
 def continued_upload(call: Call) -> Upload:
-    """The upload that UploadPart or CompleteMultipartUpload names. Raises S3Error."""
+    """Returns the upload that UploadPart or CompleteMultipartUpload names. Raises S3Error."""
     upload = Upload.of(call)
     session = call.signed.key.session if call.signed is not None else None
     if access_of(call, call.bucket_info).policy is not None or (session is not None and session.policy is not None):

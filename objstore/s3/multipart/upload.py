@@ -1,7 +1,8 @@
-"""An upload as it is stored: an empty object that has the metadata of the one to come, and the parts beside it.
+"""The stored form of a multipart upload: a record and its parts.
 
-Both lie behind the bucket (core/uploads.py), where no client sees them. What Swift's own S3 API has begun lies in a
-container of its own, and is gone on with there.
+The record is an empty object with the metadata of the future object. The record and the parts are in the bucket's
+hidden container (core/uploads.py), where no client sees them. An upload that Swift's own S3 API created is in a
+separate container, and is continued there.
 """
 
 from __future__ import annotations
@@ -43,15 +44,15 @@ from objstore.s3.listings import LISTING_BYTES_MAX
 from objstore.s3.multipart.checksum_kind import ChecksumKind
 
 KIND = "x-object-sysmeta-objstore-upload"
-"""On what says that an upload has begun: the checksum that its object will have, and its Parties."""
-_ASKED_AT_ONCE = _DELETED_AT_ONCE = 8
+"""A header of the upload's record. It holds the future object's ChecksumKind and the UploadAccounts."""
+_READ_CONCURRENCY = _DELETE_CONCURRENCY = 8
 CHECKSUM_PARAMETER = "checksum"
-"""Of the row of a part: <algorithm>:<base64>; of the row of an upload: its KIND, with `/` for what follows."""
+"""A parameter in listing rows. A part has `<algorithm>:<base64>`, and an upload has its kind with `/` for `; `."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """modified: as in listings of the Storage API."""
+    """A stored part. modified has the format of Swift listings."""
 
     number: int
     etag: str
@@ -61,10 +62,10 @@ class Part:
 
 
 class Upload:
-    """One of the key that a call is about. container: where its parts lie, as text."""
+    """One multipart upload of the call's key. container is the name, as text, of the container with its parts."""
 
     def __init__(self, call: Call, upload: str, *, is_authorized: bool = False) -> None:
-        """is_authorized: the client may see its parts, which otherwise takes the right to write to the bucket."""
+        """is_authorized lets the client see the parts, which otherwise requires permission to write to the bucket."""
         self.id = upload
         self._is_authorized = is_authorized
         self._call = call
@@ -75,7 +76,7 @@ class Upload:
 
     @classmethod
     def of(cls, call: Call) -> Upload:
-        """The one that the client names. Raises S3Error."""
+        """Returns the upload that the request's uploadId names. Raises S3Error."""
         upload = call.query["uploadId"]
         if not upload or "/" in upload or "\0" in upload:
             raise S3Error("NoSuchUpload", fields={"UploadId": upload})
@@ -83,7 +84,7 @@ class Upload:
 
     @property
     def name(self) -> str:
-        """Of the object that says that it has begun."""
+        """The name of the upload's record."""
         if self._is_swifts:
             return self._prefix[:-1]
         return upload_name(State.OPEN, self._call.key, self.id)
@@ -92,17 +93,17 @@ class Upload:
         return f"{self._prefix}{number}" if self._is_swifts else part_name(self.id, number)
 
     def manifest_name(self, first: int) -> str:
-        """Of a manifest of some of the object's parts. first: which it begins with, from 1."""
+        """Returns the name of the nested manifest that begins with the part at position `first`, counting from 1."""
         return f"{self._prefix}m{first:05d}" if self._is_swifts else manifest_name(self.id, first)
 
     def place(self, name: str) -> Mapping[str, Any]:
-        """What directs a request of the call's own object to an object of the upload (facts of Call.forward)."""
+        """Returns the environ entries that redirect S3Call.forward() to the named object of this upload."""
         if self._is_swifts:
             return {"PATH_INFO": wsgi_of(self._call.path(self._call.account, self.container, name))}
         return {keys.HIDDEN: Hidden(name)}
 
     def ask(self, method: str, name: str, *, query: str = "", headers: Mapping[str, str] | None = None) -> SubResponse:
-        """About an object of the upload, or ("") about the container."""
+        """Sends a subrequest for an object of the upload, or for its container if the name is ""."""
         bucket, key, facts = self._call.bucket, self._call.target.key, {keys.HIDDEN: Hidden(name)}
         if self._is_swifts:
             bucket, key, facts = self.container, name or None, {}
@@ -111,47 +112,49 @@ class Upload:
         )
 
     def begun(self, *, is_newest: bool = False) -> Mapping[str, str]:
-        """The headers of the object to come. is_newest: whatever a single server knows. Raises S3Error when there is no
-        such upload, or none any more."""
-        answer = self.ask("HEAD", self.name, headers={"x-newest": "true"} if is_newest else None)
-        answer.discard()
-        if answer.status == HTTPStatus.NOT_FOUND:
+        """Returns the headers of the upload's record. Raises S3Error if the upload does not exist or has ended.
+
+        is_newest: Use the newest state that any single replica has.
+        """
+        response = self.ask("HEAD", self.name, headers={"x-newest": "true"} if is_newest else None)
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
             raise self.missing()
-        if not answer.is_success:
-            raise self._call.failure(answer)
-        return answer.headers
+        if not response.is_success:
+            raise self._call.failure(response)
+        return response.headers
 
     def end(self) -> None:
-        """Give it up, with its parts. Raises S3Error."""
+        """Aborts the upload and deletes its parts. Raises S3Error."""
         if self._is_swifts:
             self.begun()
             names = [self.name, *(self.part_name(part.number) for part in self.parts())]
             self.delete(names)
             return
         facts = {keys.HIDDEN: Hidden(self.name, takes_parts=True)}
-        answer = self._call.ask("DELETE", key=self._call.key, facts=facts)
-        answer.discard()
-        if answer.status == HTTPStatus.NOT_FOUND:
+        response = self._call.ask("DELETE", key=self._call.key, facts=facts)
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
             raise self.missing()
-        if not answer.is_success:
-            raise self._call.failure(answer)
+        if not response.is_success:
+            raise self._call.failure(response)
 
     def delete(self, names: Sequence[str]) -> None:
-        """Objects of the upload. Raises S3Error."""
-        for answer in several(_DELETED_AT_ONCE, lambda name: self.ask("DELETE", name), names):
-            answer.discard()
-            if not answer.is_success and answer.status != HTTPStatus.NOT_FOUND:
-                raise self._call.failure(answer)
+        """Deletes the named objects of the upload. Raises S3Error."""
+        for response in several(_DELETE_CONCURRENCY, lambda name: self.ask("DELETE", name), names):
+            response.discard()
+            if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
+                raise self._call.failure(response)
 
     def missing(self) -> S3Error:
         return S3Error("NoSuchUpload", fields={"UploadId": self.id})
 
-    # Its parts
+    # Parts
 
     def parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[Part]:
-        """Those with higher numbers than after, in order, as the listing has them. Raises S3Error."""
+        """Returns the listed parts whose numbers are greater than `after`, in order. Raises S3Error."""
         if self._is_swifts:
-            # Their numbers have no leading zeros: 10 comes before 2.
+            # These numbers have no leading zeros, so the listing has 10 before 2.
             found = sorted(self._listed(""), key=lambda part: part.number)
             return [part for part in found if part.number > after][:most]
         found = []
@@ -162,70 +165,77 @@ class Upload:
         return found
 
     def current_parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[Part]:
-        """As parts(), but those that may have been replaced, whose rows may be late, as their servers know them. Raises
-        S3Error."""
+        """Works like parts(), but queries the object servers for parts that may have been replaced. Raises S3Error.
+
+        The listing row of a replaced part can be out of date.
+        """
         found = self.parts(after, most)
         if not found:
             return found
         hundreds = self._replaced(sorted({part.number // 100 for part in found}))
         current = several(
-            _ASKED_AT_ONCE, lambda part: self.part(part.number) if part.number // 100 in hundreds else part, found
+            _READ_CONCURRENCY, lambda part: self.part(part.number) if part.number // 100 in hundreds else part, found
         )
         return [part for part in current if part is not None]
 
     def completed_part(self, position: int, count: int) -> Part | None:
-        """The part at a position, counted from 1, of a completed upload with `count` parts. The client may have skipped
-        part numbers. Returns None while unused parts still make the position ambiguous. Raises S3Error."""
+        """Returns the part at a position, counted from 1, of a completed upload with `count` parts. Raises S3Error.
+
+        The client may have skipped part numbers. The result is None while unused parts still make the position
+        ambiguous.
+        """
         if not self.parts(count, 1):
             return self.part(position)
         listed = self.parts()
         return self.part(listed[position - 1].number) if position <= len(listed) == count else None
 
     def note_replacement(self, number: int, checksum: Checksum | None) -> None:
-        """Before a part is stored: where there is one with another checksum, its row may be late, which is noted. Of
-        two that come at the same time nobody notes it. Raises S3Error."""
+        """Records, before a part is stored, that it replaces a part with a different checksum. Raises S3Error.
+
+        The part's row may then be out of date. If two uploads of a new part run concurrently, neither records it.
+        """
         if self._is_swifts:
             return
         old = self.part(number)
         if old is None or (checksum is not None and old.checksum == checksum):
             return
-        # That of the hundred first: nobody looks for it without the other.
-        self._mark(again_name(self.id, number // 100))
-        self._mark(again_name(self.id))
+        # The marker for this group of 100 parts comes first, because readers check it only if the other marker exists.
+        self._create_marker(again_name(self.id, number // 100))
+        self._create_marker(again_name(self.id))
 
-    def _mark(self, name: str) -> None:
-        """Raises S3Error."""
-        # What is there stays: without MARKS_HUNDREDS it says more, and an earlier release made it.
+    def _create_marker(self, name: str) -> None:
+        """Creates a replacement marker. Raises S3Error."""
+        # An existing marker is kept. One without MARKS_HUNDREDS is from an earlier release and covers all parts.
         headers = {"content-type": "application/octet-stream", MARKS_HUNDREDS: "yes", "if-none-match": "*"}
-        answer = self.ask("PUT", name, headers=headers)
-        answer.discard()
-        if not answer.is_success and answer.status != HTTPStatus.PRECONDITION_FAILED:
-            raise self._call.failure(answer)
+        response = self.ask("PUT", name, headers=headers)
+        response.discard()
+        if not response.is_success and response.status != HTTPStatus.PRECONDITION_FAILED:
+            raise self._call.failure(response)
 
     def _replaced(self, hundreds: Sequence[int]) -> Collection[int]:
-        """Those with a part that may have been replaced. Raises S3Error."""
+        """Returns those groups of 100 parts in which a part may have been replaced. Raises S3Error."""
         if self._is_swifts:
-            return hundreds  # Its own servers note nothing.
-        mark = self._marked(again_name(self.id))
-        if mark is None:
+            return hundreds  # Swift's servers do not record replacements.
+        marker = self._read_marker(again_name(self.id))
+        if marker is None:
             return ()
-        if MARKS_HUNDREDS not in mark:
+        if MARKS_HUNDREDS not in marker:
             return hundreds
-        marks = several(_ASKED_AT_ONCE, lambda hundred: self._marked(again_name(self.id, hundred)), hundreds)
-        return {hundred for hundred, found in zip(hundreds, marks, strict=True) if found is not None}
+        markers = several(_READ_CONCURRENCY, lambda hundred: self._read_marker(again_name(self.id, hundred)), hundreds)
+        return {hundred for hundred, found in zip(hundreds, markers, strict=True) if found is not None}
 
-    def _marked(self, name: str) -> Mapping[str, str] | None:
-        """The headers of a mark; None where there is none. Raises S3Error."""
-        answer = self.ask("HEAD", name, headers={"x-newest": "true"})
-        answer.discard()
-        if answer.status == HTTPStatus.NOT_FOUND:
+    def _read_marker(self, name: str) -> Mapping[str, str] | None:
+        """Returns the headers of a marker, or None if it does not exist. Raises S3Error."""
+        response = self.ask("HEAD", name, headers={"x-newest": "true"})
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
             return None
-        if not answer.is_success:
-            raise self._call.failure(answer)
-        return answer.headers
+        if not response.is_success:
+            raise self._call.failure(response)
+        return response.headers
 
     def _listed(self, marker: str, most: int = PART_NUMBER_MAX) -> Iterator[Part]:
-        """most: how many are wanted. As many as a listing gives are read at once, or those few."""
+        """Yields the listed parts after the marker. A small `most` limits the page size; otherwise pages are full."""
         limit = f"&limit={most}" if most <= self._call.settings.max_bucket_listing else ""
         while True:
             query = f"format=json&prefix={quoted(self._prefix)}&marker={quoted(marker)}{limit}"
@@ -239,34 +249,34 @@ class Upload:
             marker = rows[-1]["name"]
 
     def part(self, number: int) -> Part | None:
-        """As its servers know it, whatever the listing says. Raises S3Error."""
-        answer = self.ask("HEAD", self.part_name(number), headers={"x-newest": "true"})
-        answer.discard()
-        if answer.status == HTTPStatus.NOT_FOUND:
+        """Returns a part as the object servers have it, regardless of the listing. Raises S3Error."""
+        response = self.ask("HEAD", self.part_name(number), headers={"x-newest": "true"})
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
             return None
-        if not answer.is_success:
-            raise self._call.failure(answer)
-        headers = answer.headers
+        if not response.is_success:
+            raise self._call.failure(response)
+        headers = response.headers
         checksum = Checksum.load(headers.get(checksums.STORED, ""))
         modified = Timestamp.parse(headers["x-timestamp"]).isoformat
         return Part(number, headers["etag"].strip('"'), int(headers["content-length"]), modified, checksum)
 
 
 class Parties(NamedTuple):
-    """The account that began an upload and the one that will own its object. "" stands for the bucket's owner."""
+    """The account that created an upload and the account that will own its object. "" means the bucket's owner."""
 
     initiator: str = ""
     owner: str = ""
 
     @classmethod
     def load(cls, text: str) -> Parties:
-        """text: the upload's KIND header, or the hash of its row."""
+        """Parses the upload's KIND header or the hash of its row."""
         parameters = split(text)[1]
         return cls(*(unquote(parameters.get(name, "")) for name in cls._fields))
 
     @property
     def parameters(self) -> dict[str, str]:
-        """What is added to the upload's KIND header and to its row."""
+        """The parameters that are added to the upload's KIND header and to its row."""
         return {name: quote(account, safe="") for name, account in self._asdict().items() if account}
 
     def elements(self, bucket_owner: str) -> list[tuple[str, Content]]:
@@ -277,12 +287,12 @@ class Parties(NamedTuple):
 
 
 def kind_of(headers: Mapping[str, str]) -> ChecksumKind | None:
-    """headers: of begun()."""
+    """Returns the checksum kind in the headers of an upload's record."""
     return ChecksumKind.load(headers.get(KIND, ""))
 
 
 def rows_of(call: Call, answer: SubResponse) -> list[Row]:
-    """Of a listing; none of a container that is not there. Raises S3Error."""
+    """Returns the rows of a listing response. A missing container has none. Raises S3Error."""
     if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
         answer.discard()
         return []

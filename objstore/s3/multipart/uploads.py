@@ -47,10 +47,10 @@ def create(call: Call) -> Response:
     parties = _parties(call, headers).parameters
     headers[environ_key(KIND)] = joined(kind.stored, parties)
     headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties})
-    answer = call.forward("PUT", headers=headers, facts=upload.place(upload.name))
-    if not answer.is_success:
-        raise call.failure(answer)
-    answer.discard()
+    response = call.forward("PUT", headers=headers, facts=upload.place(upload.name))
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
     claim_for_upload(call, headers)
     shown = dict(XML)
     if kind.is_chosen:
@@ -60,7 +60,7 @@ def create(call: Call) -> Response:
 
 
 def _parties(call: Call, headers: Mapping[str, str]) -> Parties:
-    """headers: what the object will be stored with, as environ keys."""
+    """Returns the upload's accounts. headers holds the future object's headers, as environ keys."""
     grants = stored_grants(headers.get(environ_key(OBJECT_ACL), ""))
     accounts = (call.signed.key.owner if call.signed is not None else "", grants.owner if grants is not None else "")
     return Parties(*("" if account == call.owner else account for account in accounts))
@@ -73,14 +73,14 @@ def abort(call: Call) -> Response:
 
 def list_uploads(call: Call) -> Response:
     query = call.query
-    most = limit_of(call, "max-uploads", _UPLOADS_MAX)
+    limit = limit_of(call, "max-uploads", _UPLOADS_MAX)
     key_marker, prefix, delimiter = query.get("key-marker", ""), query.get("prefix", ""), query.get("delimiter", "")
     upload_marker = query.get("upload-id-marker", "") if key_marker else ""
     is_encoded = is_url_encoded(call)
     encode = partial(quote, safe="/", errors="surrogateescape") if is_encoded else str
-    # Asked even where nothing is wanted: whether the client may list, and whether there is a bucket.
-    found = list(islice(_listed(call, prefix, delimiter, key_marker, upload_marker), max(most, 1) + 1))
-    shown, is_truncated = found[:most], 0 < most < len(found)
+    # The listing is read even for max-uploads=0, to check that the bucket exists and the client may list it.
+    found = list(islice(_listed(call, prefix, delimiter, key_marker, upload_marker), max(limit, 1) + 1))
+    shown, is_truncated = found[:limit], 0 < limit < len(found)
     last = shown[-1] if is_truncated else None
     content: list[tuple[str, Content]] = [
         ("Bucket", call.bucket),
@@ -90,7 +90,7 @@ def list_uploads(call: Call) -> Response:
         ("Prefix", encode(prefix)),
         *([("Delimiter", encode(delimiter))] if delimiter else []),
         *([("EncodingType", "url")] if is_encoded else []),
-        ("MaxUploads", most),
+        ("MaxUploads", limit),
         ("IsTruncated", is_truncated),
         *[("Upload", _element(call, each, encode(each.key))) for each in shown if each.upload],
         *[("CommonPrefixes", [("Prefix", encode(each.key))]) for each in shown if not each.upload],
@@ -98,27 +98,27 @@ def list_uploads(call: Call) -> Response:
     return Response(HTTPStatus.OK, XML, document("ListMultipartUploadsResult", content))
 
 
-def _element(call: Call, begun: Begun, key: str) -> Content:
+def _element(call: Call, upload: Begun, key: str) -> Content:
     return [
         ("Key", key),
-        ("UploadId", begun.upload),
-        *begun.parties.elements(call.owner),
+        ("UploadId", upload.upload),
+        *upload.parties.elements(call.owner),
         ("StorageClass", "STANDARD"),
-        ("Initiated", shown_time(begun.modified)),
-        *kind_elements(begun.kind),
+        ("Initiated", shown_time(upload.modified)),
+        *kind_elements(upload.kind),
     ]
 
 
 def _listed(call: Call, prefix: str, delimiter: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
-    """Uploads behind the markers, in order, those of a common prefix as one that has no id."""
+    """Yields the uploads after the markers, in order. A common prefix is yielded as one entry without an upload id."""
     common = common_prefix(key_marker, prefix, delimiter)
-    for begun in merge(
+    for upload in merge(
         own_uploads(call, prefix, key_marker, upload_marker), swifts_uploads(call, prefix, key_marker, upload_marker)
     ):
-        if common and begun.key.startswith(common):
+        if common and upload.key.startswith(common):
             continue
-        common = common_prefix(begun.key, prefix, delimiter)
-        yield Begun(common) if common else begun
+        common = common_prefix(upload.key, prefix, delimiter)
+        yield Begun(common) if common else upload
 
 
 OPERATIONS = {

@@ -73,9 +73,9 @@ def test_a_request_has_one_name_for_policies(action, request_):
 
 
 def test_every_operation_of_s3_is_judged_by_an_action_that_there_is():
-    for known, table in ((OF_BUCKETS, actions._OF_BUCKETS), (OF_OBJECTS, actions._OF_OBJECTS)):
+    for known, table in ((OF_BUCKETS, actions._BUCKET_ACTIONS), (OF_OBJECTS, actions._OBJECT_ACTIONS)):
         assert {f"s3:{name}" for names in table.values() for name in names.values()} <= known
-    assert {f"s3:{name.replace('Object', 'ObjectVersion')}" for name in actions._OF_VERSIONS} <= OF_OBJECTS
+    assert {f"s3:{name.replace('Object', 'ObjectVersion')}" for name in actions._VERSIONED_ACTIONS} <= OF_OBJECTS
 
 
 @pytest.mark.parametrize(("session", "expected"), [(None, False), (Session(1_700_000_000, 0), True)], ids=["no", "yes"])

@@ -210,7 +210,7 @@ def test_an_empty_expect_expects_nothing():
 
 
 def test_names_seen_once_are_checked_again_where_the_memory_is_full(monkeypatch):
-    monkeypatch.setattr("objstore.http.head._NAMES_REMEMBERED", 0)
+    monkeypatch.setattr("objstore.http.head._NAMES_CACHED", 0)
     assert parse(request("X-Never-Seen: 1")).fields["HTTP_X_NEVER_SEEN"] == "1"
     assert status_of(request("X-Never(Seen: 1")) == 400
 

@@ -135,7 +135,7 @@ def test_an_answer_that_comes_late_is_nobody_elses():
 
 
 def test_who_was_silent_is_asked_on_another_connection(monkeypatch):
-    monkeypatch.setattr(times_line, "_SILENT_S", 0.0)
+    monkeypatch.setattr(times_line, "_UNRESPONSIVE_S", 0.0)
     is_over = green.Future()
 
     def play(peer):
