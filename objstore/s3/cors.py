@@ -1,7 +1,7 @@
-"""CORS for pages that use S3 from a browser: PutBucketCors, GetBucketCors, DeleteBucketCors, and what browsers hear:
-before a request (a preflight) and with its answer. The rules: core/cors_rules.
+"""CORS for the S3 API: PutBucketCors, GetBucketCors, DeleteBucketCors, preflight requests and response headers.
 
-Requests of the Storage API have CORS headers of their own, by the container's metadata (proxy/cors).
+The rules are in s3/protocol/cors_rules.py. Requests of the Swift API get their CORS headers from the container's
+metadata instead (proxy/handlers/cors.py).
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def put(call: Call) -> Response:
     info = authorized_info(call)
     listed = parsed(call.body(_DOCUMENT_BYTES_MAX), "CORSConfiguration").findall("CORSRule")
     if not 1 <= len(listed) <= RULES_MAX:
-        raise S3Error("MalformedXML", f"A configuration has 1 to {RULES_MAX} rules.")
+        raise S3Error("MalformedXML", f"A CORS configuration must have 1 to {RULES_MAX} rules.")
     try:
         rules = CorsRules(
             tuple(
@@ -72,28 +72,30 @@ def _shown(rule: CorsRule) -> list[tuple[str, Content]]:
 
 
 def preflight(call: Call, account: str | None) -> Response:
-    """OPTIONS: whether the page's own request would be allowed. Nobody signs it. account: of whoever signed the URL, as
-    the URL says, whose containers are buckets of that name; None for a plain one."""
+    """Handles OPTIONS, which is never signed and reports whether the actual request would be allowed.
+
+    account: The account that a presigned URL names, whose own containers take precedence. None for other URLs.
+    """
     origin, method = call.header("origin"), call.header("access-control-request-method")
     if not origin:
-        raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
+        raise S3Error("BadRequest", "A preflight request requires an Origin header.")
     if not method:
-        raise S3Error("BadRequest", "Invalid Access-Control-Request-Method: it is missing.")
+        raise S3Error("BadRequest", "A preflight request requires an Access-Control-Request-Method header.")
     if call.target.bucket is None:
         raise S3Error("AccessForbidden")
     own = call.info(account, call.bucket) if account is not None else None
     rules = _rules(own if own is not None and own.exists else call.bucket_info)
     if rules is None:
-        raise S3Error("AccessForbidden", "CORSResponse: CORS is not enabled for this bucket.")
+        raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     headers = names_in(call.header("access-control-request-headers") or "")
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
-        raise S3Error("AccessForbidden", "CORSResponse: This CORS request is not allowed.")
+        raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
     return Response(HTTPStatus.OK, rule.answer(origin, headers))
 
 
 def with_cors_headers(call: Call, operation: Callable[[Call], Response]) -> Response:
-    """The answer to a page's request, with what lets the page read it, be it an error. Raises S3Error."""
+    """Runs the operation and adds the CORS headers to its response, or to the S3Error that it raises."""
     try:
         response = operation(call)
     except S3Error as error:

@@ -1,7 +1,7 @@
-"""S3's errors: a code that clients act on, its status, and a message for people. Pure.
+"""S3's errors. Each has a code that clients act on, an HTTP status, and a message for people. The module is pure.
 
-Raise S3Error(CODE, "what was wrong with this request"); the filter makes the answer of it. Codes and statuses are those
-of docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
+An operation raises S3Error(CODE, "explanation"), and the filter turns it into the response. The codes and statuses are
+those of docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
 """
 
 from __future__ import annotations
@@ -11,84 +11,88 @@ from collections.abc import Mapping
 from objstore.core.errors import DomainError
 
 CODES: Mapping[str, tuple[int, str]] = {
-    "AccessControlListNotSupported": (400, "This bucket does not use ACLs: its owner owns everything in it."),
-    "AccessDenied": (403, "You may not do this."),
-    "AccessForbidden": (403, "Pages of this origin may not do this."),
-    "AuthorizationHeaderMalformed": (400, "The Authorization header cannot be read."),
-    "AuthorizationQueryParametersError": (400, "The parameters of the signed URL cannot be read."),
-    "BadDigest": (400, "What arrived is not what the checksum of the request says."),
+    "AccessControlListNotSupported": (400, "ACLs are disabled for this bucket (BucketOwnerEnforced)."),
+    "AccessDenied": (403, "You do not have permission to perform this operation."),
+    "AccessForbidden": (403, "Requests from this origin are not allowed."),
+    "AuthorizationHeaderMalformed": (400, "The Authorization header is malformed."),
+    "AuthorizationQueryParametersError": (400, "The signature parameters of the presigned URL are malformed."),
+    "BadDigest": (400, "The received body does not match the checksum in the request."),
     "BadRequest": (400, "The request is incomplete."),
-    "BucketAlreadyExists": (409, "Somebody else has a bucket of this name."),
-    "BucketAlreadyOwnedByYou": (409, "You have this bucket already."),
+    "BucketAlreadyExists": (409, "Another account has a bucket with this name. Choose a different name."),
+    "BucketAlreadyOwnedByYou": (409, "You already own a bucket with this name."),
     "BucketNotEmpty": (409, "The bucket is not empty."),
-    "ConditionalRequestConflict": (409, "Somebody else changed the object at the same time; try again."),
-    "EntityTooLarge": (400, "The object is larger than this store takes."),
-    "EntityTooSmall": (400, "Every part but the last must have at least 5 MiB."),
+    "ConditionalRequestConflict": (409, "Another request changed the object at the same time. Try again."),
+    "EntityTooLarge": (400, "The object exceeds the maximum size."),
+    "EntityTooSmall": (400, "Every part except the last must be at least 5 MiB."),
     "ExpiredToken": (400, "The session token has expired."),
-    "IllegalLocationConstraintException": (400, "This location cannot be chosen here."),
-    "IllegalVersioningConfigurationException": (400, "Versioning can be Enabled or Suspended."),
-    "IncompleteBody": (400, "The body ended before the length that was said."),
-    "InternalError": (500, "Something went wrong in here; the server's log says more."),
-    "InvalidAccessKeyId": (403, "There is no such access key."),
-    "InvalidArgument": (400, "A parameter has a value that it cannot have."),
-    "InvalidBucketAclWithObjectOwnership": (400, "The bucket's ACL lets others in: make it private first."),
-    "InvalidBucketName": (400, "Not a name for a bucket."),
-    "InvalidBucketState": (409, "The bucket's settings do not allow this."),
-    "InvalidDigest": (400, "Content-MD5 is no MD5 in base64."),
-    "InvalidLocationConstraint": (400, "There is no such location."),
-    "InvalidPart": (400, "A part is missing, or its ETag is another one."),
-    "InvalidPartNumber": (416, "The object has no such part."),
-    "InvalidPartOrder": (400, "Parts must be listed in the order of their numbers."),
-    "InvalidRange": (416, "The object has no bytes there."),
-    "InvalidRequest": (400, "The request contradicts itself."),
-    "InvalidStorageClass": (400, "There is no such storage class here."),
-    "InvalidTag": (400, "A tag that cannot be."),
-    "InvalidTargetBucketForLogging": (400, "That bucket cannot take logs."),
-    "InvalidToken": (400, "The session token is not one of ours."),
-    "InvalidURI": (400, "The path cannot be read."),
+    "IllegalLocationConstraintException": (400, "This location is not available."),
+    "IllegalVersioningConfigurationException": (400, "The versioning status must be Enabled or Suspended."),
+    "IncompleteBody": (400, "The body is shorter than its declared length."),
+    "InternalError": (500, "An internal error occurred. The server's log has the details."),
+    "InvalidAccessKeyId": (403, "The access key does not exist."),
+    "InvalidArgument": (400, "A parameter has an invalid value."),
+    "InvalidBucketAclWithObjectOwnership": (400, "BucketOwnerEnforced requires the bucket's ACL to be private."),
+    "InvalidBucketName": (400, "The bucket name is not valid."),
+    "InvalidBucketState": (409, "The bucket's settings do not allow this operation."),
+    "InvalidDigest": (400, "Content-MD5 is not a base64-encoded MD5 digest."),
+    "InvalidLocationConstraint": (400, "The location does not exist."),
+    "InvalidPart": (400, "A part is missing, or its ETag does not match."),
+    "InvalidPartNumber": (416, "The object has no part with this number."),
+    "InvalidPartOrder": (400, "Parts must be listed in ascending order of part number."),
+    "InvalidRange": (416, "The requested range is outside the object."),
+    "InvalidRequest": (400, "The request is not valid."),
+    "InvalidStorageClass": (400, "The only supported storage class is STANDARD."),
+    "InvalidTag": (400, "A tag is not valid."),
+    "InvalidTargetBucketForLogging": (400, "The target bucket cannot receive logs."),
+    "InvalidToken": (400, "The session token is not valid."),
+    "InvalidURI": (400, "The path is malformed."),
     "KeyTooLongError": (400, "The key is longer than 1,024 bytes."),
-    "MalformedACLError": (400, "The ACL cannot be read."),
-    "MalformedPolicy": (400, "The policy cannot be read."),
-    "MalformedXML": (400, "The XML of the request is broken, or not what this operation takes."),
+    "MalformedACLError": (400, "The ACL is malformed."),
+    "MalformedPolicy": (400, "The policy is malformed."),
+    "MalformedXML": (400, "The XML body is malformed or is not valid for this operation."),
     "MaxMessageLengthExceeded": (400, "The request is too large."),
-    "MetadataTooLarge": (400, "Metadata may have 2 KB in all."),
-    "MethodNotAllowed": (405, "This cannot be done to what the path names."),
-    "MissingContentLength": (411, "Say Content-Length."),
-    "MissingRequestBodyError": (400, "This operation takes a body, and none came."),
-    "MissingSecurityHeader": (400, "A header is missing that this operation needs."),
-    "NoSuchBucket": (404, "There is no such bucket."),
+    "MetadataTooLarge": (400, "The metadata exceeds the limit of 2 KB in total."),
+    "MethodNotAllowed": (405, "This resource does not support the request's method."),
+    "MissingContentLength": (411, "The request requires a Content-Length header."),
+    "MissingRequestBodyError": (400, "This operation requires a request body."),
+    "MissingSecurityHeader": (400, "A header that this operation requires is missing."),
+    "NoSuchBucket": (404, "The bucket does not exist."),
     "NoSuchBucketPolicy": (404, "The bucket has no policy."),
     "NoSuchCORSConfiguration": (404, "The bucket has no CORS rules."),
     "NoSuchConfiguration": (404, "The bucket has no such configuration."),
-    "NoSuchKey": (404, "There is no such object."),
+    "NoSuchKey": (404, "The object does not exist."),
     "NoSuchLifecycleConfiguration": (404, "The bucket has no lifecycle rules."),
     "NoSuchPublicAccessBlockConfiguration": (404, "Public access is not blocked for this bucket."),
     "NoSuchTagSet": (404, "The bucket has no tags."),
-    "NoSuchUpload": (404, "There is no such upload; it may be complete, or have been given up."),
-    "NoSuchVersion": (404, "There is no such version."),
-    "NoSuchWebsiteConfiguration": (404, "The bucket is no website."),
-    "NotImplemented": (501, "This store does not do that. Nothing was changed."),
-    "ObjectLockConfigurationNotFoundError": (404, "The bucket has no object lock."),
-    "OperationAborted": (409, "Somebody else is doing this at the same time; try again."),
+    "NoSuchUpload": (404, "The multipart upload does not exist. It may have been completed or aborted."),
+    "NoSuchVersion": (404, "The version does not exist."),
+    "NoSuchWebsiteConfiguration": (404, "The bucket has no website configuration."),
+    "NotImplemented": (501, "This operation is not supported. Nothing was changed."),
+    "ObjectLockConfigurationNotFoundError": (404, "The bucket has no object lock configuration."),
+    "OperationAborted": (409, "A conflicting operation is in progress. Try again."),
     "OwnershipControlsNotFoundError": (404, "The bucket has no ownership controls."),
-    "PreconditionFailed": (412, "A condition of the request does not hold."),
-    "ReplicationConfigurationNotFoundError": (404, "The bucket is not replicated."),
+    "PreconditionFailed": (412, "A precondition of the request is not met."),
+    "ReplicationConfigurationNotFoundError": (404, "The bucket has no replication configuration."),
     "RequestTimeTooSkewed": (403, "The clocks of the client and this server are too far apart."),
-    "RequestTimeout": (400, "The body came too slowly, or not at all."),
-    "ServerSideEncryptionConfigurationNotFoundError": (404, "The bucket has no encryption of its own."),
-    "ServiceUnavailable": (503, "Too few servers answer at the moment; please try again."),
-    "SignatureDoesNotMatch": (403, "The signature is not the one that this request and your secret key make."),
-    "SlowDown": (503, "Too many requests; please try again a little later."),
-    "TooManyBuckets": (400, "You have as many buckets as you may have."),
-    "UnexpectedContent": (400, "This operation takes no body."),
-    "UnresolvableGrantByEmailAddress": (400, "Accounts have no e-mail addresses here: name the grantee by id."),
-    "XAmzContentSHA256Mismatch": (400, "The body is not the one that was signed."),
+    "RequestTimeout": (400, "The request body did not arrive in time."),
+    "ServerSideEncryptionConfigurationNotFoundError": (404, "The bucket has no encryption configuration."),
+    "ServiceUnavailable": (503, "Too few storage servers are responding. Try again."),
+    "SignatureDoesNotMatch": (403, "The signature does not match. Check the secret key and how the request is signed."),
+    "SlowDown": (503, "The request rate is too high. Wait a moment and try again."),
+    "TooManyBuckets": (400, "The account has reached its limit of buckets."),
+    "UnexpectedContent": (400, "This operation does not accept a request body."),
+    "UnresolvableGrantByEmailAddress": (400, "Grants by e-mail address are not supported. Specify the grantee by id."),
+    "XAmzContentSHA256Mismatch": (400, "The received body does not match x-amz-content-sha256."),
 }
-"""Status, and what is said when there is nothing better to say."""
+"""The status and the default message of each code."""
 
 
 class S3Error(DomainError):
-    """fields: further elements of the answer, such as Resource. headers: of the answer."""
+    """An error that is reported to an S3 client.
+
+    fields: Further elements of the error document, such as BucketName.
+    headers: Further headers of the response.
+    """
 
     def __init__(
         self,
@@ -97,14 +101,14 @@ class S3Error(DomainError):
         fields: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> None:
-        self.status, usual = CODES[code]
+        self.status, default = CODES[code]
         self.code = code
-        self.message = message or usual
+        self.message = message or default
         self.fields = dict(fields or {})
         self.headers = dict(headers or {})
         super().__init__(f"{code}: {self.message}")
 
 
 def unserved(what: str) -> S3Error:
-    """what: a subresource or header that carries a meaning which nobody here would act on."""
-    return S3Error("NotImplemented", f"{what} is not served by this store. Nothing was changed.")
+    """Returns the 501 error for a subresource or header whose meaning this store would otherwise ignore."""
+    return S3Error("NotImplemented", f"This store does not support {what}. Nothing was changed.")

@@ -1,7 +1,8 @@
-"""Which operation a request asks for: its method, what it names, and a subresource in its query.
+"""Selects a request's operation by its method, its target and the subresource in its query.
 
-Every module of operations has a table OPERATIONS. What S3 knows and no table has is refused (501) before anything is
-asked or changed: it must never be taken for the operation without that subresource, which may list, overwrite, delete.
+Every module of operations has a table OPERATIONS. An S3 subresource that is in no table gets 501 before anything is
+read or changed. Such a request must never fall through to the operation without the subresource, which could list,
+overwrite or delete.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _OPERATIONS = {route: operation for table in TABLES for route, operation in tabl
 _REFUSED = {
     "HTTP_X_AMZ_MFA": "multi-factor authentication",
     "HTTP_X_AMZ_RENAME_SOURCE": "RenameObject",
-    "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "a redirection of an object",
+    "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "website redirects of objects",
     "HTTP_X_AMZ_WRITE_OFFSET_BYTES": "appending to an object",
     **{
         f"HTTP_X_AMZ_{name}": "object lock"
@@ -54,13 +55,13 @@ _REFUSED = {
             "OBJECT_LOCK_RETAIN_UNTIL_DATE",
         )
     },
-    "HTTP_X_AMZ_IF_MATCH_INITIATED_TIME": "a condition on the time of an upload",
+    "HTTP_X_AMZ_IF_MATCH_INITIATED_TIME": "conditions on the initiation time of an upload",
     **{
-        f"HTTP_X_AMZ_CHECKSUM_{name}": "a checksum of this kind"
+        f"HTTP_X_AMZ_CHECKSUM_{name}": "this checksum algorithm"
         for name in ("MD5", "SHA512", "XXHASH3", "XXHASH64", "XXHASH128")
     },
     **{
-        f"HTTP_X_AMZ_{name}": "encryption by request"
+        f"HTTP_X_AMZ_{name}": "the server-side encryption headers"
         for name in (
             "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_ALGORITHM",
             "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_KEY",
@@ -76,7 +77,7 @@ _REFUSED = {
     },
 }
 _REFUSED_KEYS = frozenset(_REFUSED)
-_SAYS_NO = frozenset({"", "false", "OFF"})
+_DISABLED_VALUES = frozenset({"", "false", "OFF"})
 
 
 def level(target: Target) -> str:
@@ -84,22 +85,22 @@ def level(target: Target) -> str:
 
 
 def operation_of(method: str, target: Target, query: Mapping[str, str]) -> Operation:
-    """Raises S3Error for what is not served."""
-    asked = [name for name in query if name in SUBRESOURCES] if query else []
-    if len(asked) > 1:
-        raise S3Error("InvalidArgument", f"Conflicting query string parameters: {', '.join(sorted(asked))}")
-    what = asked[0] if asked else ""
-    found = _OPERATIONS.get((method, level(target), what))
+    """Returns the function that handles a request. Raises S3Error if the operation is not supported."""
+    subresources = [name for name in query if name in SUBRESOURCES] if query else []
+    if len(subresources) > 1:
+        raise S3Error("InvalidArgument", f"These subresources cannot be combined: {', '.join(sorted(subresources))}.")
+    subresource = subresources[0] if subresources else ""
+    found = _OPERATIONS.get((method, level(target), subresource))
     if found is not None:
         return found
-    if what:
-        raise unserved(f"{method} of ?{what}")
-    raise S3Error("MethodNotAllowed", f"{method} cannot be done here.", {"Method": method})
+    if subresource:
+        raise unserved(f"{method} ?{subresource}")
+    raise S3Error("MethodNotAllowed", f"This resource does not support {method}.", {"Method": method})
 
 
 def check_headers(environ: Environ) -> None:
-    """Raises S3Error for a header that asks for something nobody here would do."""
+    """Raises S3Error for a header that requests an unsupported feature."""
     if not _REFUSED_KEYS.isdisjoint(environ):
         for key in sorted(_REFUSED_KEYS & environ.keys()):
-            if environ[key] not in _SAYS_NO:
+            if environ[key] not in _DISABLED_VALUES:
                 raise unserved(_REFUSED[key])

@@ -20,12 +20,12 @@ def put(call: Call) -> Response:
     info = authorized_info(call)
     body = call.body()
     if len(body) > POLICY_BYTES_MAX:
-        raise S3Error("MalformedPolicy", f"A policy may have {POLICY_BYTES_MAX} bytes.")
+        raise S3Error("MalformedPolicy", f"The policy exceeds the limit of {POLICY_BYTES_MAX} bytes.")
     try:
         text = body.decode()
         policy = read_policy(text, call.bucket)
     except UnicodeDecodeError:
-        raise S3Error("MalformedPolicy", "The policy is not UTF-8.") from None
+        raise S3Error("MalformedPolicy", "The policy is not valid UTF-8.") from None
     except BadRequest as error:
         raise S3Error("MalformedPolicy", error.reason) from None
     _check_denied_accounts(call, policy)
@@ -37,7 +37,7 @@ def put(call: Call) -> Response:
 
 
 def _check_denied_accounts(call: Call, policy: Policy) -> None:
-    """Raises S3Error for a Deny that names an account as the Swift API does, AUTH_test: its users would not match."""
+    """Raises S3Error for a Deny that uses an account's Swift name, such as AUTH_test, which matches no user."""
     prefix = call.account.removesuffix(call.owner)
     for statement in policy.statements:
         for name in sorted(statement.principals) if prefix and not statement.allows else ():
@@ -50,7 +50,7 @@ def get(call: Call) -> Response:
     try:
         text = joined(POLICY, authorized_info(call).sysmeta)
     except ValueError:
-        raise S3Error("InternalError", "The stored policy is damaged; put it again, or delete it.") from None
+        raise S3Error("InternalError", "The stored policy is damaged. Upload it again or delete it.") from None
     if text is None:
         raise _no_policy(call)
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, text.encode())
@@ -68,7 +68,7 @@ def delete(call: Call) -> Response:
 
 
 def status(call: Call) -> Response:
-    """Whether anonymous clients get in, by policy or ACL. Raises S3Error where there is no policy, as AWS does."""
+    """Reports whether the policy or the ACL makes the bucket public. As in AWS, a missing policy is an error."""
     info = authorized_info(call)
     access = access_of(call, info)
     if access.policy is None:

@@ -1,4 +1,4 @@
-"""The ACL that a request asks for: by a canned name, by grants in headers, or by a document."""
+"""Parsing and rendering of ACLs. A request specifies an ACL by a canned name, by grant headers or by an XML body."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _GRANTS = {
 _GRANTEE = re.compile(r'\s*(id|uri|emailAddress)\s*=\s*(?:"([^"]*)"|([^",\s]+))\s*')
 _ACCOUNT_BYTES_MAX = 256
 STORED_CHARACTERS_MAX = 8000
-"""Of an ACL as it is stored, in one value."""
+"""The maximum length of a stored ACL, which must fit into one header value."""
 
 
 def has_headers(call: Call) -> bool:
@@ -40,13 +40,16 @@ def has_headers(call: Call) -> bool:
 def of_headers(
     call: Call, owner: str, bucket_owner: str, canned: Collection[str], current: Grants | None = None
 ) -> Grants | None:
-    """None: the request says nothing of an ACL. canned: the names that there are. current: the ACL that is
-    being replaced. Raises S3Error."""
+    """Returns the ACL in the request's headers, or None if they specify none. Raises S3Error.
+
+    canned: The names of the canned ACLs that are valid for this resource.
+    current: The ACL that is being replaced.
+    """
     name = call.environ.get(_CANNED)
     given = [(key, permission) for key, permission in _GRANTS.items() if key in call.environ]
     if name is not None:
         if given:
-            raise S3Error("InvalidRequest", "Specifying both Canned ACLs and Header Grants is not allowed")
+            raise S3Error("InvalidRequest", "x-amz-acl cannot be combined with x-amz-grant-* headers.")
         if name not in canned:
             raise S3Error("InvalidArgument", fields={"ArgumentName": "x-amz-acl", "ArgumentValue": name[:128]})
         return Grants.canned(name, owner, bucket_owner)
@@ -89,14 +92,14 @@ def _grantees(header: str) -> Iterator[str]:
     while at < len(header):
         found = _GRANTEE.match(header, at)
         if found is None or (found.end() < len(header) and header[found.end()] != ","):
-            raise S3Error("InvalidArgument", 'Grantees are written as id="…", uri="…", separated by commas.')
+            raise S3Error("InvalidArgument", 'Write each grantee as id="…" or uri="…", separated by commas.')
         kind, value = found[1], found[2] or found[3] or ""
         yield _grantee(kind, value.encode("latin-1", "replace").decode("utf-8", "replace"))
         at = found.end() + 1
 
 
 def _grantee(kind: str, value: str) -> str:
-    """The stored name of a grantee. kind: id, uri or emailAddress. Raises S3Error."""
+    """Returns the stored name of a grantee. The kind is id, uri or emailAddress. Raises S3Error."""
     if kind == "emailAddress":
         raise S3Error("UnresolvableGrantByEmailAddress")
     if kind == "uri":
@@ -109,11 +112,14 @@ def _grantee(kind: str, value: str) -> str:
 
 
 def of_document(body: bytes, owner: str) -> Grants:
-    """owner: of the bucket or object, who stays its owner. Raises S3Error."""
+    """Parses an AccessControlPolicy document. Raises S3Error.
+
+    owner: The current owner of the bucket or object, which the document cannot change.
+    """
     root = parsed(body, "AccessControlPolicy")
     stated = root.find("Owner")
     if stated is not None and text_in(stated, "ID") != owner:
-        raise S3Error("AccessDenied", "An ACL cannot change who the owner is.")
+        raise S3Error("AccessDenied", "An ACL cannot change the owner.")
     listed = root.find("AccessControlList")
     if listed is None:
         raise S3Error("MalformedACLError")
@@ -133,12 +139,12 @@ def _grant(content: Element) -> Grant:
 
 def _checked(grants: Grants) -> Grants:
     if len(grants.grants) > GRANTS_MAX or len(grants.dump()) > STORED_CHARACTERS_MAX:
-        raise S3Error("InvalidRequest", f"An ACL may have {GRANTS_MAX} grants.")
+        raise S3Error("InvalidRequest", f"The ACL is too large. It can have at most {GRANTS_MAX} grants.")
     return grants
 
 
 def shown(grants: Grants) -> Content:
-    """The content of an AccessControlPolicy. As in AWS, grants to groups come first."""
+    """Returns the content of an AccessControlPolicy. As in AWS, grants to groups come first."""
     ordered = sorted(grants.grants, key=lambda each: each.grantee not in GROUPS)
     listed: list[tuple[str, Content]] = [
         ("Grant", [_shown_grantee(each.grantee), ("Permission", each.permission)]) for each in ordered
