@@ -1,1 +1,5 @@
-"""Layer 1: the outside world, one seam per file (green threads, clock, files, processes, logs)."""
+"""Layer 1: the interface to the operating system, with one module for each seam.
+
+Green threads (green.py), the clock (clock.py), checksums and media types are at the top level. The sub-packages cover
+concurrency tools, drives, processes, shared memory, the network, telemetry and other Linux interfaces.
+"""

@@ -1,7 +1,7 @@
-"""The addresses of a host name, for whoever connects to it from a green thread.
+"""Host name resolution for green threads.
 
-Names are looked up in native threads: the library's resolver would stop the whole process. Each address gets its share
-of the time there is, so that a machine that does not answer cannot use up what the next one needs.
+Names are resolved in native threads, because the C library's resolver would block the whole process. Each address gets
+a share of the connection timeout, so that an unresponsive host cannot use up the time that the next address needs.
 """
 
 from __future__ import annotations
@@ -14,19 +14,22 @@ from objstore.runtime import green
 from objstore.runtime.green import monotonic
 
 _resolver = green.ThreadPool(2)
-_AT_MOST = 4
-"""Of one name: with more, the share of each would be too short to connect."""
+_ADDRESSES_MAX = 4
+"""The maximum number of addresses per name. With more, each share of the timeout would be too short to connect."""
 
 
 class SocketAddress(NamedTuple):
-    """family: AF_INET or AF_INET6. address: what connect() takes."""
+    """An address family (AF_INET or AF_INET6) and an address in the form that connect() takes."""
 
     family: int
     address: tuple[object, ...]
 
 
 def addresses_of(host: str, port: int, timeout_s: float) -> list[SocketAddress]:
-    """At least one, in the order to try them. An IP address is taken as it stands. Raises OSError, green.TimedOut."""
+    """Returns at least one address, in the order in which to try them. An IP address is returned without a lookup.
+
+    Raises OSError or green.TimedOut.
+    """
     for family in (_socket.AF_INET, _socket.AF_INET6):
         try:
             _socket.inet_pton(family, host)
@@ -37,13 +40,16 @@ def addresses_of(host: str, port: int, timeout_s: float) -> list[SocketAddress]:
         with green.deadline(timeout_s):
             found = _resolver.run(_look_up, host, port)
     except UnicodeError as error:
-        # A label that is empty or over 63 bytes.
+        # The name has a label that is empty or longer than 63 bytes.
         raise OSError(str(error)) from None
-    return found[:_AT_MOST]
+    return found[:_ADDRESSES_MAX]
 
 
 def in_turn(addresses: Sequence[SocketAddress], deadline: float) -> Iterator[tuple[SocketAddress, float]]:
-    """Each address with the moment at which the next one gets its turn: what is left is shared by those to come."""
+    """Yields each address with the deadline of its attempt.
+
+    The remaining addresses share the remaining time equally.
+    """
     for index, address in enumerate(addresses):
         now = monotonic()
         yield address, now + max(0.0, deadline - now) / (len(addresses) - index)

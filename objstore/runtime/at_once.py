@@ -1,4 +1,4 @@
-"""Ask several things at once, and do not wait for those that stall."""
+"""Concurrent calls in native threads, with a timeout after which the stalled calls are abandoned."""
 
 from __future__ import annotations
 
@@ -13,36 +13,39 @@ K = TypeVar("K", bound=Hashable)
 T = TypeVar("T")
 
 _overdue_at: dict[object, tuple[str, float]] = {}
-"""Calls of of_drives() that have not returned: the drive, and when the call becomes overdue."""
+"""The unfinished calls of call_on_drives(), each with its drive and the time at which it becomes overdue."""
 
 
 def within(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
-    """Call all, each in a thread of its own; the answers that came within the deadline, by key, in the order asked.
+    """Runs each call in its own thread. Returns the results that arrive within deadline_s, by key and in input order.
 
-    A call that stalls is left behind: its thread ends with the process. A call must not raise; one that does counts
-    as one that did not answer.
+    A call that stalls is abandoned, and its thread ends with the process. A call should not raise. If it does, it is
+    treated as a call that timed out.
     """
-    answers: queue.SimpleQueue[tuple[K, T]] = queue.SimpleQueue()
+    results: queue.SimpleQueue[tuple[K, T]] = queue.SimpleQueue()
 
-    def ask(key: K) -> None:
-        answers.put((key, asked[key]()))
+    def run(key: K) -> None:
+        results.put((key, asked[key]()))
 
     for key in asked:
-        threading.Thread(target=ask, args=(key,), daemon=True).start()
+        threading.Thread(target=run, args=(key,), daemon=True).start()
     until = time.monotonic() + deadline_s
-    came: dict[K, T] = {}
-    while len(came) < len(asked):
+    received: dict[K, T] = {}
+    while len(received) < len(asked):
         try:
-            key, answer = answers.get(timeout=max(0.0, until - time.monotonic()))
+            key, result = results.get(timeout=max(0.0, until - time.monotonic()))
         except queue.Empty:
             break
-        came[key] = answer
-    return {key: came[key] for key in asked if key in came}
+        received[key] = result
+    return {key: received[key] for key in asked if key in received}
 
 
 def of_drives(calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:
-    """As within(), by the path of the drive that each call reads. A drive on which an earlier call is overdue is left
-    out, so that a process that checks it again and again does not lose a thread each time."""
+    """Runs calls like call_with_timeout(). Each key is the path of the drive that the call reads.
+
+    A drive on which an earlier call is overdue is skipped, so that a process that checks it repeatedly does not leak a
+    thread each time.
+    """
     now = time.monotonic()
     stalled = {path for path, overdue_at in list(_overdue_at.values()) if overdue_at <= now}
 

@@ -1,6 +1,6 @@
-"""CachedFs: a file system that opens only what the kernel has in memory, so that a thread that must not wait may read.
+"""A file system that opens only paths that the kernel has cached, for threads that must not block.
 
-Linux 5.12 and later can say so of a path (openat2 with RESOLVE_CACHED). Anywhere else nothing is found in memory.
+It uses openat2 with RESOLVE_CACHED, which requires Linux 5.12. On other kernels, no path is ever found in the cache.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import os
 from objstore.runtime.fs import Fs
 
 _OPENAT2 = 437
-"""The same number wherever Python runs (Linux, scripts/syscall.tbl)."""
+"""This number is the same on every architecture that Python runs on (Linux, scripts/syscall.tbl)."""
 _AT_FDCWD = -100
 _RESOLVE_CACHED = 0x20
 _READ = os.O_RDONLY | os.O_CLOEXEC
@@ -30,12 +30,12 @@ class _OpenHow(ctypes.Structure):
 
 _FILE = ctypes.byref(_OpenHow(_READ, 0, _RESOLVE_CACHED))
 _DIRECTORY = ctypes.byref(_OpenHow(_READ | os.O_DIRECTORY, 0, _RESOLVE_CACHED))
-_PLACE = ctypes.byref(_OpenHow(os.O_PATH | os.O_CLOEXEC | os.O_DIRECTORY, 0, _RESOLVE_CACHED))
+_PATH_ONLY = ctypes.byref(_OpenHow(os.O_PATH | os.O_CLOEXEC | os.O_DIRECTORY, 0, _RESOLVE_CACHED))
 _HOW_BYTES = ctypes.c_size_t(ctypes.sizeof(_OpenHow))
 
 
 class CachedFs(Fs):
-    """What would have to be read from a disk raises BlockingIOError; so does a name that is not there, as a rule."""
+    """An Fs that raises BlockingIOError instead of reading from disk. A missing name usually raises it too."""
 
     def names(self, path: str) -> list[str]:
         fd = _open(path, _DIRECTORY)
@@ -45,7 +45,7 @@ class CachedFs(Fs):
             os.close(fd)
 
     def directory_status(self, path: str) -> os.stat_result:
-        fd = _open(path, _PLACE)
+        fd = _open(path, _PATH_ONLY)
         try:
             return os.fstat(fd)
         finally:
@@ -56,7 +56,7 @@ class CachedFs(Fs):
 
     @staticmethod
     def is_possible() -> bool:
-        """Whether this kernel can tell, and lets us ask."""
+        """Returns whether the kernel supports and permits cached lookups."""
         try:
             os.close(_open("/", _DIRECTORY))
         except OSError as error:
@@ -65,8 +65,10 @@ class CachedFs(Fs):
 
 
 def is_local(path: str) -> bool:
-    """Whether a path is on a file system that serves stat() of a cached name from memory. FUSE and network file systems
-    may send a request for it. Can block."""
+    """Returns whether a path is on a file system that serves stat() of a cached name from memory.
+
+    FUSE and network file systems may send a request instead. This function can block.
+    """
     status = (ctypes.c_ulong * 32)()  # struct statfs, which begins with f_type.
     return _libc.statfs(os.fsencode(path), status) == 0 and status[0] in _LOCAL_TYPES
 

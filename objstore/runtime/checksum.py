@@ -1,7 +1,7 @@
-"""CRC32C of bodies: what keeps stored bytes honest between a PUT and every later read; and the CRCs of S3's clients.
+"""The CRC32C that protects a body between its PUT and every later read, and the CRCs that S3 clients use.
 
-The only importer of google_crc32c and anycrc, whose C code runs at memory speed (22 and 9 GB/s measured; MD5 reaches
-0.7). The text form of the CRC32C, 8 lower-case hex digits, stands in object metadata and in footers.
+This is the only module that imports google_crc32c and anycrc. Their C code runs at memory speed (22 and 9 GB/s
+measured, where MD5 reaches 0.7 GB/s). Object metadata and footers hold the CRC32C as 8 lower-case hex digits.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ import google_crc32c
 from google_crc32c import extend
 
 BLOCK_BYTES = 1 << 18
-"""How much of a file is read at a time: large enough to run at memory speed, small enough to stay in the L2 cache."""
+"""The size of each read from a file: large enough to run at memory speed, and small enough to stay in the L2 cache."""
 
 EMPTY = 0
 
 
 _COPY_BYTES = 1 << 16
-"""Up to here a copy costs less than finding the address."""
+"""Below this size, copying a buffer costs less than finding its address."""
 
 
 def _by_address() -> Callable[[int, object, int], int] | None:
-    """(previous, address, count) -> CRC32C, by the C library below the module; None where that cannot be reached.
+    """Returns the C library's function (previous, address, count) -> CRC32C, or None if it is not accessible.
 
-    PyDLL: some 40 µs for a MiB are not worth giving the interpreter's lock away and winning it back.
+    PyDLL keeps the GIL, because about 40 µs per MiB does not justify releasing and reacquiring it.
     """
     module: ModuleType | None = getattr(google_crc32c, "_crc32c", None)
     try:
@@ -47,13 +47,13 @@ _extend_by_address = _by_address()
 
 
 def crc32c(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> int:
-    """The CRC32C of what `previous` covers followed by data."""
+    """Returns the CRC32C of the bytes that `previous` covers, followed by `data`."""
     if isinstance(data, bytes):
         return int(extend(previous, data))
     size = len(data)
     if size < _COPY_BYTES or _extend_by_address is None or (isinstance(data, memoryview) and data.readonly):
         return int(extend(previous, bytes(data)))
-    # The module takes nothing but bytes: without this every block of an upload would be copied for its checksum.
+    # google_crc32c accepts only bytes. Without this path, every block of an upload would be copied for its checksum.
     return _extend_by_address(previous, ctypes.addressof(ctypes.c_char.from_buffer(data)), size)
 
 
@@ -62,7 +62,7 @@ _MODELS = {"crc32": _CRC32, "crc32c": anycrc.Model("CRC32C"), "crc64nvme": _CRC6
 
 
 def crc32(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> int:
-    """That of zlib, in a third of its time."""
+    """Returns the same CRC as zlib.crc32, in a third of the time."""
     return int(_CRC32.calc(data, previous))
 
 
@@ -71,7 +71,7 @@ def crc64nvme(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> in
 
 
 CRCS = {"crc32": (crc32, 4), "crc32c": (crc32c, 4), "crc64nvme": (crc64nvme, 8)}
-"""Functions and the bytes of their values, by the names that S3 has for them."""
+"""The function and the digest size in bytes of each CRC, by its name in S3."""
 
 
 class Hasher(Protocol):
@@ -81,7 +81,7 @@ class Hasher(Protocol):
 
 
 class _Crc:
-    """A CRC as hashlib has its functions."""
+    """A CRC with the interface of a hashlib object."""
 
     __slots__ = ("_function", "_size", "value")
 
@@ -98,22 +98,25 @@ class _Crc:
 
 
 def hasher(algorithm: str) -> Hasher:
-    """algorithm: a key of CRCS, or a name that hashlib knows."""
+    """Returns a new hasher. `algorithm` is a key of CRCS or a name that hashlib knows."""
     if algorithm in CRCS:
         return _Crc(*CRCS[algorithm])
     return hashlib.new(algorithm, usedforsecurity=False)
 
 
 def combined(kind: str, first: int, second: int, second_size: int) -> int:
-    """The CRC of two texts, one after the other, from theirs and the size of the second. kind: crc32, crc32c or
-    crc64nvme."""
+    """Returns the CRC of two concatenated byte strings, from their CRCs and the size of the second.
+
+    kind: crc32, crc32c or crc64nvme.
+    """
     return int(_MODELS[kind].combine(first, second, second_size))
 
 
 def crc32c_of_file(fd: int, size_bytes: int) -> int:
-    """Of the first size_bytes of an open file. Raises OSError; a shorter file gives the CRC of what there is.
+    """Returns the CRC32C of the first size_bytes of an open file, or of all of a shorter file. Raises OSError.
 
-    Reads instead of mapping: a bad sector under a mapping kills the process with SIGBUS, a read fails with EIO.
+    The file is read and not mapped. A bad sector in a mapping kills the process with SIGBUS, while a read fails with
+    EIO.
     """
     value, offset = EMPTY, 0
     while offset < size_bytes:
@@ -130,7 +133,7 @@ def crc_text(value: int) -> str:
 
 
 def parse_crc(text: str | None) -> int | None:
-    """The CRC32C in a text that crc_text() wrote; None for None and for any other text."""
+    """Parses a CRC32C that crc_text() wrote. Returns None for None and for any other text."""
     if text is None or len(text) != 8:
         return None
     try:

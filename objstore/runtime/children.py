@@ -1,7 +1,7 @@
-"""Functions run at once, each in a process of its own, and what they return.
+"""Runs functions concurrently, each in its own child process, and collects their results.
 
-For commands that end when all have ended (`--once` of a daemon with several workers); what must stay up has a
-Supervisor. Called before this process has a hub.
+This is for commands that exit when all children have finished, such as `--once` of a daemon with several workers.
+Long-running processes use a Supervisor instead. The calling process must not have a hub yet.
 """
 
 from __future__ import annotations
@@ -19,16 +19,17 @@ _log = logging.getLogger("objstore.children")
 
 
 def results_of(functions: Sequence[Callable[[], Any]]) -> list[Any]:
-    """What each function returned, in the order given; None of one that raised or whose process died (it is logged).
+    """Returns the result of each function, in the order given. Each result must be serializable as JSON.
 
-    What is returned must be JSON. The kernel kills the children when this process ends.
+    If a function raises or its process dies, the failure is logged and its result is None. The kernel kills the
+    children when this process ends.
     """
     children = [_start(function) for function in functions]
     return [_result(pid, fd) for pid, fd in children]
 
 
 def _start(function: Callable[[], Any]) -> tuple[int, int]:
-    """(pid, where its result can be read)"""
+    """Forks a child, and returns its pid and the descriptor from which its result can be read."""
     read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     parent_pid = os.getpid()
     sys.stdout.flush()
@@ -42,7 +43,7 @@ def _start(function: Callable[[], Any]) -> tuple[int, int]:
 
 
 def _run(function: Callable[[], Any], parent_pid: int, write_fd: int) -> None:
-    """Everything a child does; it never returns into the parent's code."""
+    """Runs the function in the child process. Never returns into the parent's code."""
     code = 1
     try:
         process.die_with_parent(parent_pid)
@@ -50,7 +51,7 @@ def _run(function: Callable[[], Any], parent_pid: int, write_fd: int) -> None:
         with open(write_fd, "wb") as pipe:
             pipe.write(result)
         code = 0
-    except BaseException:  # The process boundary: the parent hears that there is no result.
+    except BaseException:  # The process boundary: the exit code tells the parent that there is no result.
         _log.exception("died pid=%d", os.getpid())
     finally:
         sys.stdout.flush()
@@ -64,6 +65,6 @@ def _result(pid: int, fd: int) -> Any:
     _, status = os.waitpid(pid, 0)
     code = os.waitstatus_to_exitcode(status)
     if code:
-        _log.error("pid=%d code=%d: it ended without a result", pid, code)
+        _log.error("pid=%d code=%d: the child process exited without a result", pid, code)
         return None
     return json.loads(text)

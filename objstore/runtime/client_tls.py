@@ -1,7 +1,8 @@
-"""How a TLS client verifies a server: the one place that makes a context from trust settings.
+"""Server verification for TLS clients. This is the only module that builds a context from trust settings.
 
-Called by the HTTP client for outside services (http/outgoing.py, and by it for LDAP and KMIP), the memcached filter and
-the command line client. The rules are the same on every Python; ssl.create_default_context() alone has changed them.
+Its callers are the HTTP client for external services (http/client/external.py, and through it LDAP and KMIP), the
+memcached filter and the command line client. The rules are the same on every version of Python, whereas the defaults of
+ssl.create_default_context() have changed between versions.
 """
 
 from __future__ import annotations
@@ -12,12 +13,13 @@ import ssl
 def client_context(
     ca_file: str | None = None, *, is_insecure: bool = False, cert_file: str | None = None, key_file: str | None = None
 ) -> ssl.SSLContext:
-    """A context for TLS 1.2 and later that verifies the server's certificate chain and its name.
+    """Returns a context for TLS 1.2 and later that verifies the server's certificate chain and host name.
 
-    ca_file: trusted authorities in PEM; None: the system's.
-    is_insecure: verify nothing, for tests and closed networks.
-    cert_file, key_file: the client's own certificate and its key, which may stand in cert_file.
-    Raises OSError (ssl.SSLError among them) for files that cannot be used.
+    ca_file: The trusted authorities in PEM format, or None for those of the system.
+    is_insecure: Disables verification, for tests and closed networks.
+    cert_file, key_file: The client's own certificate and its key. The key may be in cert_file.
+
+    Raises OSError, including ssl.SSLError, if a file cannot be used.
     """
     context = ssl.create_default_context(cafile=ca_file)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -28,7 +30,7 @@ def client_context(
     # PARTIAL_CHAIN lets a chain end at any certificate in ca_file, such as an intermediate authority. It accepts more,
     # never less, so that all versions accept what any of them does.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    # Early releases of 3.11, Debian 12's among them, take a connection that was cut for one that has ended.
+    # Early releases of Python 3.11, including Debian 12's, treat a truncated connection as a clean shutdown.
     context.options &= ~getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
     if is_insecure:
         context.check_hostname = False

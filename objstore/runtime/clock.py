@@ -1,4 +1,4 @@
-"""The clock seam: wall time for timestamps, monotonic time for deadlines. Tests pass a SimClock."""
+"""The clock seam: wall-clock time for timestamps and monotonic time for deadlines. Tests pass a SimClock."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 
 class Clock(Protocol):
     def now(self) -> Timestamp:
-        """Wall time."""
+        """Returns the wall-clock time."""
 
     def monotonic(self) -> float:
-        """Seconds that never go back; only differences mean something."""
+        """Returns a time in seconds that never decreases. Only the difference between two values is meaningful."""
 
 
 class SystemClock:
@@ -24,8 +24,11 @@ class SystemClock:
 
 
 class DatingClock:
-    """A clock of one process that dates writes: no two of its moments are the same, however fast they are asked for. A
-    clock that is set back by a second or more is followed: it was wrong before."""
+    """The clock from which one process takes the timestamps of writes.
+
+    Successive timestamps are strictly increasing, however fast they are requested. The exception is a system clock that
+    is set back by a second or more: it is assumed to have been wrong before, and this clock follows it.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

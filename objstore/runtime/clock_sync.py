@@ -1,17 +1,19 @@
-"""Whether something keeps this machine's clock right, as the kernel knows it from whoever does (chrony, ntpd,
-systemd-timesyncd). Nobody is asked over the network."""
+"""The synchronization status of this host's clock.
+
+The kernel receives the status from chrony, ntpd or systemd-timesyncd. No network request is made.
+"""
 
 from __future__ import annotations
 
 import ctypes
 
 _TIMEX_BYTES = 512
-"""struct timex is smaller everywhere. All zero, it changes nothing: adjtimex(2)."""
+"""Larger than struct timex on every platform. With a zeroed structure, adjtimex(2) changes nothing."""
 _TIME_ERROR = 5
 
 
 def is_synchronized() -> bool | None:
-    """None: the kernel does not say."""
+    """Returns whether the clock is synchronized, or None if the kernel does not report it."""
     try:
         state = ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES))
     except (AttributeError, OSError):

@@ -1,11 +1,12 @@
-"""The supervisor's control socket: one JSON object per line, asked and answered, on a UNIX socket of mode 0600.
+"""The supervisor's control socket: a UNIX socket of mode 0600 that carries one JSON object per line.
 
     {"do": "status"}                            -> {"ok": true, …}
     {"do": "stop"} {"do": "reload"}
     {"do": "stop-node", "node": "n2", "kill": true}   {"do": "start-node", "node": "n2"}
-    what cannot be done                         -> {"ok": false, "error": "why"}
+    a request that fails                        -> {"ok": false, "error": "why"}
 
-Paths go through /proc/self/fd: the address of a UNIX socket holds 107 bytes, and a directory's name may be longer.
+The socket is addressed through /proc/self/fd, because a UNIX socket address holds only 107 bytes and the directory's
+path may be longer.
 """
 
 from __future__ import annotations
@@ -28,26 +29,26 @@ Message = dict[str, Any]
 
 
 class NotRunning(Exception):
-    """Nobody answers on the control socket of a directory."""
+    """No supervisor responds on the control socket of a directory."""
 
 
 class ControlServer:
-    """The supervisor's end, driven by its selector: nothing here waits."""
+    """The supervisor's end of the socket. Its selector drives this class, and no method blocks."""
 
     def __init__(self, directory: Path, answer: Callable[[Message], Message]) -> None:
         self._directory = directory
-        self._answer = answer
+        self._handler = answer
         self._listener: socket.socket | None = None
         self._received: dict[socket.socket, bytes] = {}
 
     def open(self, selector: selectors.BaseSelector) -> None:
-        """Listen. The caller holds the directory's lock: a socket that is there belongs to nobody."""
+        """Starts listening. The caller holds the directory's lock, so an existing socket file is stale."""
         self._selector = selector
         (self._directory / SOCKET_NAME).unlink(missing_ok=True)
         sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         mask = os.umask(0o177)
         try:
-            with _short(self._directory) as path:
+            with _short_path(self._directory) as path:
                 sock.bind(path)
         finally:
             os.umask(mask)
@@ -57,7 +58,7 @@ class ControlServer:
         self._listener = sock
 
     def close(self) -> None:
-        """Stop listening and remove the socket; also what a forked child calls, with unlink done by nobody."""
+        """Stops listening and removes the socket file. A forked child calls close_descriptors() instead."""
         self.close_descriptors()
         (self._directory / SOCKET_NAME).unlink(missing_ok=True)
 
@@ -98,13 +99,13 @@ class ControlServer:
     def _reply(self, sock: socket.socket, line: bytes) -> None:
         try:
             message = json.loads(line)
-            reply = self._answer(message) if isinstance(message, dict) else {"ok": False, "error": "not an object"}
+            reply = self._handler(message) if isinstance(message, dict) else {"ok": False, "error": "not an object"}
         except ValueError:
             reply = {"ok": False, "error": "not a line of JSON"}
         try:
             sock.sendall(json.dumps(reply).encode() + b"\n")
         except OSError:
-            # The asker left, or has not read 200 KiB of answers.
+            # The client has disconnected, or has left 200 KiB of responses unread.
             self._drop(sock)
 
     def _drop(self, sock: socket.socket) -> None:
@@ -114,11 +115,11 @@ class ControlServer:
 
 
 def ask(directory: Path, message: Message, timeout_s: float = 10.0) -> Message:
-    """Send one message to the supervisor of a directory and return its answer. Raises NotRunning."""
+    """Sends one message to the supervisor of a directory and returns its response. Raises NotRunning."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as sock:
         sock.settimeout(timeout_s)
         try:
-            with _short(directory) as path:
+            with _short_path(directory) as path:
                 sock.connect(path)
             sock.sendall(json.dumps(message).encode() + b"\n")
             received = b""
@@ -128,15 +129,17 @@ def ask(directory: Path, message: Message, timeout_s: float = 10.0) -> Message:
                     raise NotRunning(f"{directory}: the supervisor closed the connection")
                 received += data
         except OSError as error:
-            raise NotRunning(f"{directory}: nothing answers on {SOCKET_NAME} ({error.strerror or error})") from None
+            raise NotRunning(
+                f"{directory}: no supervisor responds on {SOCKET_NAME} ({error.strerror or error})"
+            ) from None
     reply = json.loads(received)
     assert isinstance(reply, dict)
     return reply
 
 
 @contextmanager
-def _short(directory: Path) -> Iterator[str]:
-    """A path of a few bytes for the socket in a directory of any length."""
+def _short_path(directory: Path) -> Iterator[str]:
+    """Yields a short path to the socket, however long the directory's path is."""
     fd = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         yield f"/proc/self/fd/{fd}/{SOCKET_NAME}"
@@ -145,7 +148,7 @@ def _short(directory: Path) -> Iterator[str]:
 
 
 def _is_owner(sock: socket.socket) -> bool:
-    """Whether the process at the other end runs as us or as root."""
+    """Returns whether the peer process runs as the same user or as root."""
     data = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     _, user, _ = _CREDENTIALS.unpack(data)
     return user in (0, os.geteuid())

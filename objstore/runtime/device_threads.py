@@ -1,4 +1,4 @@
-"""Disk calls of servers and daemons: each runs in a native thread of its drive, behind the drive's circuit breaker.
+"""The native threads in which servers and daemons make the disk calls of each drive, behind its circuit breaker.
 
 The hub makes no call that can wait for a drive, so a hung drive occupies only its own threads (drive_health.py).
 
@@ -6,13 +6,13 @@ The hub makes no call that can wait for a drive, so a hung drive occupies only i
     short work    run_short()                                      read_short()
     long work     run(), start()                                   read()
 
-Short work is a few system calls, as a rule on a warm cache. The hub blocks for it, for HOLD_S at most or until the
-thread starts to wait for a sync or a lock. The thread then does not compete for the interpreter's lock after each
-system call, which would cost more than the work. Short reads, short writes and long work have separate threads, so
-that a cached read never queues behind syncs.
+Short work is a few system calls, usually on a warm cache. The hub blocks for it, for at most HOLD_S or until the thread
+starts to wait for a sync or a lock. The thread then does not compete for the GIL after each system call, which would
+cost more than the work. Short reads, short writes and long work have separate threads, so that a cached read never
+queues behind syncs.
 
-All of these raise DeviceUnavailable while the drive is out of service. In a thread of a pool they call the function
-directly. A function may be given the name of a drive or, without `root`, its absolute path.
+All of these methods raise DeviceUnavailable while the drive is out of service. In a thread of a pool they call the
+function directly. They take the name of a drive or, without `root`, its absolute path.
 """
 
 from __future__ import annotations
@@ -32,16 +32,16 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 SHORT_THREADS = 32
-"""For the short reads of a drive, and as many for its short writes; started on demand. A small write keeps its thread
-during its syncs, so this bounds the writes that can share a commit of the file system's journal."""
+"""The number of threads for the short reads of a drive, and again for its short writes. They start on demand. A small
+write keeps its thread during its syncs, so this limits how many writes can share one journal commit."""
 HOLD_S = 0.003
 NO_HOLD_S = 0.05
-"""After the hub has blocked for HOLD_S in vain, it does not block for that drive for this long: a drive that has to
-seek takes at most 6 % of the hub's time."""
+"""After the hub has blocked for HOLD_S in vain, it does not block for that drive for this long. A drive that has to
+seek therefore takes at most 6 % of the hub's time."""
 
 
 class _Threads:
-    """The threads of one drive. drive: None for the threads that serve all names that are not drives."""
+    """The threads of one drive. `drive` is None for the threads that serve all names that are not drives."""
 
     __slots__ = ("drive", "long", "reads", "writes", "hold_from")
 
@@ -54,7 +54,11 @@ class _Threads:
 
 
 class DeviceThreads:
-    """size: threads of each drive for long work. root: the directory that holds the drives (Devices.root)."""
+    """The thread pools of all drives.
+
+    size: The number of threads per drive for long work.
+    root: The directory that contains the drives (Devices.root).
+    """
 
     def __init__(self, size: int, root: str = "") -> None:
         self._size = size
@@ -63,18 +67,20 @@ class DeviceThreads:
         self._of_no_drive = _Threads(None, size)
 
     def run(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Call a function in a thread of the drive and wait for it (green)."""
+        """Calls a function in a thread of the drive, and suspends the green thread until it returns."""
         if green.is_in_pool():
             return function(*args, **kwargs)
         return self.start(device, function, *args, **kwargs).join()
 
     def start(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> Job[T]:
-        """As run(), without waiting yet."""
+        """Starts a function like run(), but returns without waiting for it."""
         return self._start(device, partial(function, *args, **kwargs), Call(), is_short=False)
 
     def read(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """As run(), for a function that may go on after its caller has left: it changes nothing but caches, and
-        under locks of its own."""
+        """Works like run(), for a function that may keep running after its caller has stopped waiting.
+
+        The function must change nothing but caches, and must take its own locks to do so.
+        """
         if green.is_in_pool():
             return function(*args, **kwargs)
         return self._start(device, partial(function, *args, **kwargs), Call(is_read=True), is_short=False).join()
@@ -92,7 +98,10 @@ class DeviceThreads:
         ).join()
 
     def open_short(self, device: str, function: Callable[[], T], close: Callable[[T], object]) -> T:
-        """As read_short(), for a result that has to be closed: if the caller has left, close() gets it."""
+        """Works like read_short(), for a result that must be closed.
+
+        If the caller stops waiting, close() receives it.
+        """
         if green.is_in_pool():
             return function()
         job = self._start(device, function, Call(is_read=True, is_timed=True), is_short=True)
@@ -109,8 +118,11 @@ class DeviceThreads:
             drive.check()
 
     def release(self, device: str, close: Callable[[], object]) -> None:
-        """Close something that is open on a drive; closing can wait for the disk too. Never refused: while the drive
-        is out of service, this returns at once and close() runs when a thread is free."""
+        """Closes something that is open on a drive, because closing can block on the disk too.
+
+        This call is never refused. While the drive is out of service, it returns immediately and close() runs when a
+        thread is free.
+        """
         if green.is_in_pool():
             close()
             return
@@ -121,12 +133,12 @@ class DeviceThreads:
                 job.join()
 
     def release_later(self, device: str, close: Callable[[], object]) -> None:
-        """As release(), without waiting."""
+        """Works like release(), but does not wait."""
         self._of(device).reads.start(close)
 
     @contextmanager
     def holding(self, device: str, manager: AbstractContextManager[T]) -> Iterator[T]:
-        """Enter and leave a context manager, such as a file lock, in the drive's threads."""
+        """Enters and exits a context manager, such as a file lock, in the drive's threads."""
         value = self.run_short(device, manager.__enter__)
         try:
             yield value
@@ -138,7 +150,7 @@ class DeviceThreads:
         drive = threads.drive
         if drive is not None and not call.is_cleanup:
             drive.check()
-        # A lock is not released by the threads that may all be waiting for it.
+        # Cleanup uses the read threads, because all write threads may be waiting for the lock that it releases.
         short = threads.reads if call.is_read or call.is_cleanup else threads.writes
         if not is_short:
             job = threads.long.start(function)

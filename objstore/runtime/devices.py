@@ -1,8 +1,10 @@
-"""The disks of a storage node: directories under one root, each a mount point where the operator says so.
+"""The drives of a storage node: directories under one root, which must be mount points if mount_check is set.
 
-Every backend request names a device. path() turns the name into a directory, or says why the device cannot be used;
-the server then answers 507 and the caller goes to another node. An unmounted disk must never be written to: what lands
-in the empty mount point fills the root file system and vanishes when the disk comes back. See doc/formats/names.md.
+Every backend request names a drive. path() returns its directory or raises an error that explains why the drive is
+unusable. The server then responds with 507, and the caller tries another replica.
+
+An unmounted drive must never be written to. Data in the empty mount point would fill the root file system, and would be
+hidden when the drive is mounted again. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -21,14 +23,14 @@ from objstore.runtime.drive_guards import guard_of
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """Space that uploads may not take: bytes, or percent of the file system. 0 keeps nothing back."""
+    """Free space that uploads may not use, in bytes or as a percentage of the file system. 0 reserves nothing."""
 
     amount: float
     is_percent: bool = False
 
     @classmethod
     def parse(cls, text: str) -> Reserve:
-        """The reserve that a text like '10000000' (bytes) or '1%' means. Raises ValueError."""
+        """Parses a text such as '10000000' (bytes) or '1%'. Raises ValueError."""
         text = text.strip()
         if text.endswith("%"):
             percent = float(text[:-1])
@@ -43,28 +45,32 @@ class Reserve:
 
 NO_RESERVE = Reserve(0)
 MEASURE_AGAIN_S = 0.2
-"""How long a measurement of free space is used: others may fill the device by a few hundred megabytes meanwhile."""
+"""How long a measurement of free space is reused. Other processes may write a few hundred megabytes in that time."""
 
 
 LOOK_AGAIN_S = 1.0
-"""How long the root of a mounted file system is taken for one as long as it is the same directory."""
+"""How long a directory that was a mount point is assumed to remain one, provided that it is the same directory."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Mounted:
-    """identity: (st_dev, st_ino) of a directory that was a mount point. until: monotonic seconds."""
+    """A cached mount check.
+
+    identity: The (st_dev, st_ino) of a directory that was a mount point.
+    until: The time at which the entry expires, in monotonic seconds.
+    """
 
     identity: tuple[int, int]
     until: float
 
 
 class Devices:
-    """The devices under `root`. mount_check: each must be a mount point, a bare directory will not do."""
+    """The drives under `root`. With mount_check, each must be a mount point and not a plain directory."""
 
     def __init__(self, root: Path | str, mount_check: bool, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._root = str(root)
         if ".." in self._root.split("/"):
-            # As `up` writes it, from the ini file's place. The kernel would go up and down again in every system call.
+            # `objstore up` writes the root relative to the ini file. Resolve ".." once, not in every system call.
             self._root = os.path.realpath(self._root)
         self._mount_check = mount_check
         self._guard = guard_of(self._root)
@@ -73,26 +79,33 @@ class Devices:
 
     @property
     def root(self) -> str:
-        """The directory that has a directory per device."""
+        """The directory that contains one directory per drive."""
         return self._root
 
     def path(self, device: str) -> str:
-        """The directory of a device. Raises DeviceUnavailable: missing, not mounted, or a name that leaves the root."""
+        """Returns the directory of a drive.
+
+        Raises DeviceUnavailable if the drive is missing, not mounted or rejected by the guard, or if the name is
+        unsafe.
+        """
         if not is_safe_name(device):
             raise DeviceUnavailable(device, f"not a device name under {self._root}")
         path = f"{self._root}/{device}"
         if self._mount_check:
             if not self._is_mounted(path):
                 raise DeviceUnavailable(device, f"not mounted under {self._root}")
-        elif not os.access(f"{path}/", os.F_OK):  # As os.path.isdir, without making a stat_result for every request.
+        elif not os.access(f"{path}/", os.F_OK):  # Like os.path.isdir, but builds no stat_result.
             raise DeviceUnavailable(device, f"no such directory under {self._root}")
         if problem := self._guard.problem(device):
             raise DeviceUnavailable(device, problem)
         return path
 
     def _is_mounted(self, path: str) -> bool:
-        """As os.path.ismount, which looks at every directory above: asked once in a while, and whenever the directory
-        is not the one it was. A disk that is unmounted uncovers another directory, so it is missed at once."""
+        """Returns whether a path is a mount point, and caches the result because os.path.ismount is expensive.
+
+        The check is repeated periodically and whenever the directory's identity changes. Unmounting a drive uncovers a
+        different directory, so it is detected immediately.
+        """
         try:
             found = os.lstat(path)
         except OSError:
@@ -108,7 +121,7 @@ class Devices:
         return True
 
     def names(self) -> list[str]:
-        """Names of the usable devices, sorted; those that path() would refuse are left out."""
+        """Returns the sorted names of the usable drives, which are those that path() accepts."""
         usable = []
         for name in self.all_names():
             try:
@@ -119,13 +132,13 @@ class Devices:
         return usable
 
     def all_names(self) -> list[str]:
-        """Names of all directories that may be devices, sorted, usable or not (see path()). Raises OSError."""
+        """Returns the sorted names of all directories that may be drives, usable or not. Raises OSError."""
         with os.scandir(self._root) as entries:
             found = [entry.name for entry in entries if is_safe_name(entry.name) and self._may_be_device(entry)]
         return sorted(filter(self._guard.is_drive, found))
 
     def _may_be_device(self, entry: os.DirEntry[str]) -> bool:
-        """Whether it is a directory, or that cannot be told: a disk that fails is a device as well."""
+        """Returns whether an entry is a directory. If the check fails, the entry may be a failing drive and counts."""
         try:
             return entry.is_dir()
         except OSError:
@@ -133,17 +146,20 @@ class Devices:
 
     @staticmethod
     def check_reserve(device_path: str, incoming_bytes: int, reserve: Reserve) -> None:
-        """Raises InsufficientStorage when the device would hold less than its reserve after incoming_bytes more.
+        """Raises InsufficientStorage if writing incoming_bytes would leave no more free space than the reserve.
 
-        Deletes do not ask: they must work on a full disk.
+        Deletes skip this check, because they must work on a full drive.
         """
         if reserve.amount:
             _refuse_below(reserve, device_path, *_space(device_path), incoming_bytes)
 
 
 class Room:
-    """As Devices.check_reserve for many uploads a second: the file system is asked now and then, and what was taken
-    meanwhile is not free any more. So nothing is counted too little that comes through here."""
+    """A reserve check like Devices.check_reserve that is cheap enough for many uploads per second.
+
+    The tracker measures free space periodically. Between measurements it subtracts the bytes passed to take(), so those
+    writes are never undercounted.
+    """
 
     def __init__(self, reserve: Reserve, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._reserve = reserve
@@ -151,11 +167,11 @@ class Room:
         self._known: dict[str, _Measured] = {}
 
     def check(self, device_path: str, incoming_bytes: int) -> None:
-        """Raises InsufficientStorage when the device would hold less than its reserve after incoming_bytes more."""
+        """Raises InsufficientStorage if writing incoming_bytes would leave no more free space than the reserve."""
         self._measured(device_path, incoming_bytes)
 
     def take(self, device_path: str, incoming_bytes: int) -> None:
-        """As check(), and count these bytes as written: the caller writes them now."""
+        """Checks like check(), and counts the bytes as written because the caller is about to write them."""
         measured = self._measured(device_path, incoming_bytes)
         if measured is not None:
             measured.free_bytes -= incoming_bytes
@@ -179,7 +195,7 @@ class _Measured:
 
 
 def _space(path: str) -> tuple[int, int]:
-    """(bytes free for an ordinary user, bytes in all) of the file system of path."""
+    """Returns the bytes available to an unprivileged user and the total bytes of the file system of `path`."""
     status = os.statvfs(path)
     return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize
 
@@ -197,5 +213,5 @@ def _refuse_below(reserve: Reserve, device_path: str, free_bytes: int, size_byte
 
 @lru_cache(maxsize=1024)
 def is_safe_name(device: str) -> bool:
-    """Whether a device name is one directory and the same when percent-encoded."""
+    """Returns whether a drive name is a single path component that percent-encoding leaves unchanged."""
     return device not in ("", ".", "..") and quote(device, safe="") == device

@@ -1,6 +1,7 @@
-"""What a full or failing disk says, and its domain error: 507, so that callers leave the device alone for a while.
+"""Translation of the errors of a full or failing drive into InsufficientStorage.
 
-Other OSErrors (no such file, too many open files) are not the disk's doing and pass. See doc/formats/servers.md.
+The server then responds with 507, and its callers avoid the drive for a while. Other OSErrors, such as a missing file
+or too many open files, are not caused by the drive and pass unchanged. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -10,13 +11,13 @@ import os
 
 from objstore.core.errors import InsufficientStorage
 
-_DISK_IS_UNFIT = frozenset(
+_DRIVE_ERRNOS = frozenset(
     {errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EOPNOTSUPP, errno.E2BIG, errno.ENXIO, errno.ENODEV}
 )
 
 
 class disk_errors:
-    """with disk_errors(device): turns the errors of a full or failing disk into InsufficientStorage; others pass."""
+    """A context manager that turns the errors of a full or failing drive into InsufficientStorage."""
 
     __slots__ = ("_device",)
 
@@ -27,6 +28,6 @@ class disk_errors:
         return None
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        if isinstance(error, OSError) and error.errno in _DISK_IS_UNFIT:
+        if isinstance(error, OSError) and error.errno in _DRIVE_ERRNOS:
             where = error.filename or "open file"
             raise InsufficientStorage(self._device, f"{os.strerror(error.errno)} ({where})") from error

@@ -1,7 +1,7 @@
-"""The seam through which everything that opens or lists drives checks their identity (ring/drive_guard.py).
+"""The seam through which all code that opens or lists drives checks their identity (ring/identity/drive_guard.py).
 
-A server or daemon builds its parts inside guarding(). Each part that is given the same `devices` directory takes the
-guard in its constructor and keeps it.
+A server or daemon builds its components inside guarding(). Each component that is given the same `devices` directory
+obtains the guard in its constructor and keeps it.
 """
 
 from __future__ import annotations
@@ -16,10 +16,13 @@ from typing import Protocol
 
 class Guard(Protocol):
     def problem(self, name: str) -> str:
-        """Why the drive must not be used, with the next step; "" if it may be. Costs a stat() of the drive."""
+        """Returns why the drive must not be used and what to do, or "" if it is usable.
+
+        Costs one stat() of the drive.
+        """
 
     def is_drive(self, name: str) -> bool:
-        """Whether an entry of the `devices` directory is a drive of this node, rather than an unrelated folder."""
+        """Returns whether an entry of the `devices` directory is a drive of this node, not an unrelated folder."""
 
 
 class _Unguarded:
@@ -44,6 +47,6 @@ def guarding(root: Path | str, guard: Guard) -> Iterator[None]:
 
 
 def guard_of(root: Path | str) -> Guard:
-    """The guard of a `devices` directory. Outside of guarding(), the result accepts every drive."""
+    """Returns the guard of a `devices` directory. Outside of guarding(), the result accepts every drive."""
     current = _current.get()
     return current[1] if current is not None and current[0] == os.path.realpath(root) else _UNGUARDED

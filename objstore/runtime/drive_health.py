@@ -1,4 +1,4 @@
-"""A circuit breaker for each drive: it takes a hung, slow or failing drive out of service, and brings it back.
+"""A circuit breaker for each drive, which takes a hung, slow or failing drive out of service until it recovers.
 
 Every disk call of a server or daemon runs in a thread (device_threads.py) and is tracked here. A call that is late or
 fails with an I/O error only starts a probe, because large jobs and waits for locks are late on healthy drives too. The
@@ -10,8 +10,9 @@ probe is a small write, sync and read. The breaker opens when
 
 The last rule leaves a node in service whose drives are all slow under load. While the breaker is open, new and queued
 calls fail with DeviceUnavailable (507), and callers stop waiting for reads. A write that has started is never
-abandoned: its caller waits with its locks, descriptors and marks. So a write that is refused here never reaches the
-disk later, and one that reaches it late is completed like any other. A probe that succeeds in time closes the breaker.
+abandoned: its caller waits and keeps its locks, descriptors and intent markers. A write that is refused here therefore
+never reaches the disk later, and a write that reaches it late is completed like any other. A probe that succeeds in
+time closes the breaker.
 
 Each process has its own breakers. Time is counted in ticks of the hub, so that a process that was stopped or starved
 does not blame its drives. See doc/decisions/0008-syncs-and-short-work.md.
@@ -32,22 +33,27 @@ from objstore.runtime import failed_drives, green
 
 TICK_S = 0.25
 TIMEOUT_S = 8.0
-"""The default of `drive_timeout`: less than the 10 s for which a proxy waits for a response."""
+"""The default of `drive_timeout`. It is less than the 10 s for which a proxy waits for a response."""
 PROBE_INTERVAL_S = 1.0
-"""From the end of one probe of a drive to the start of the next."""
+"""The time from the end of one probe of a drive to the start of the next."""
 
 _FAULTS = frozenset(
     {errno.EIO, errno.ENXIO, errno.ENODEV, errno.ENOTCONN, errno.ESTALE, errno.EUCLEAN, errno.ESHUTDOWN}
 )
-"""Errors of a failing drive. A full or read-only one still serves reads, and stays in service."""
+"""The errors of a failing drive. A full or read-only drive still serves reads, and stays in service."""
 _PROBE_BYTES = 4096
 _log = logging.getLogger("objstore.drives")
 
 
 @dataclass(slots=True)
 class Call:
-    """How the breaker treats a job. is_read: its caller may stop waiting. is_timed: it may not take longer than the
-    timeout. is_cleanup: it runs even while the breaker is open. started_s: by the drive's clock."""
+    """The rules that the breaker applies to one job.
+
+    is_read: The caller may stop waiting for the job.
+    is_timed: The job must finish within the timeout.
+    is_cleanup: The job runs even while the breaker is open.
+    started_s: The start time, by the drive's tick clock.
+    """
 
     is_read: bool = False
     is_timed: bool = False
@@ -56,9 +62,10 @@ class Call:
 
 
 class Drive:
-    """The breaker of one drive. Any thread may call check() and read `problem`; the rest belongs to the hub.
+    """The circuit breaker of one drive. Any thread may call check() and read `problem`. Only the hub may use the rest.
 
-    problem: why the drive is out of service; "" while it is in service. outages: how often it was taken out.
+    problem: The reason why the drive is out of service, or "" while it is in service.
+    outages: The number of times that the drive was taken out of service.
     """
 
     def __init__(self, path: str, drives: Drives) -> None:
@@ -82,7 +89,7 @@ class Drive:
             raise DeviceUnavailable(self.name, f"out of service: {self.problem}")
 
     def track(self, job: green.Job[Any], call: Call) -> None:
-        """Watch a job until it ends."""
+        """Monitors a job until it ends."""
         if job.is_done:
             self._note_error(job.error)
             return
@@ -92,7 +99,7 @@ class Drive:
         self._keep_ticking()
 
     def suspect(self) -> None:
-        """Start a probe, unless one is running or has just ended."""
+        """Starts a probe, unless one is running or has just ended."""
         if self._probe is None and green.monotonic() >= self._next_probe_at:
             self._probe = self._prober.start(probe, self.path)
             self._probe.when_done = self._probe_ended
@@ -129,7 +136,7 @@ class Drive:
             self._keep_ticking()
 
     def _diagnosis(self) -> str:
-        """Why the breaker has to open now; "" if it does not."""
+        """Returns the reason why the breaker must open now, or "" if there is none."""
         drives = self._drives
         probing_s = 0.0 if self._probe is None else self._clock_s - self._probe_started_s
         if probing_s > drives.timeout_s or self._has_overdue_read():
@@ -143,7 +150,7 @@ class Drive:
         return any(call.is_timed and call.started_s < before_s for call in self._calls.values())
 
     def _others_are_quick(self) -> bool:
-        """Whether at least half of the node's drives have just completed a probe quickly. Starts their next probes."""
+        """Returns whether at least half of the node's drives just passed a probe quickly. Probes them again."""
         others = [drive for drive in self._drives.under(os.path.dirname(self.path)) if drive is not self]
         for drive in others:
             drive.suspect()
@@ -191,26 +198,32 @@ class Drives:
         self.configure(TIMEOUT_S, None)
 
     def configure(self, timeout_s: float, report_directory: Path | None) -> None:
-        """report_directory: the node's recon cache, where `objstore status` looks for failed drives; None for none."""
+        """Sets the timeout and the directory in which failed drives are reported.
+
+        report_directory: The node's recon cache, where `objstore status` looks for failed drives. None disables
+        reports.
+        """
         self.timeout_s = timeout_s
         self.slow_s = max(timeout_s / 4, 2 * TICK_S)
         self.late_s = max(timeout_s / 16, TICK_S)
         self.report_directory = report_directory
 
     def find(self, path: str) -> Drive | None:
-        """The breaker of the drive at an absolute path; None if the directory above has no such name, as for a name
-        that a request made up. Does not touch the drive. Any thread may call it."""
+        """Returns the breaker of the drive at an absolute path. Does not touch the drive. Any thread may call this.
+
+        Returns None if the parent directory has no such entry, for example when a request names an unknown drive.
+        """
         drive = self._drives.get(path)
         if drive is None and _is_listed(path):
             drive = self._drives.setdefault(path, Drive(path, self))
         return drive
 
     def under(self, root: str) -> list[Drive]:
-        """The drives in a directory that this process has used."""
+        """Returns the drives in a directory that this process has used."""
         return [drive for path, drive in list(self._drives.items()) if os.path.dirname(path) == root]
 
     def report(self, drive: Drive, *, is_change: bool = False) -> None:
-        """Publish the state of a drive. The recon cache is on a disk too, so a thread writes it."""
+        """Publishes the state of a drive. The recon cache is on disk too, so a native thread writes it."""
         now = green.monotonic()
         is_due = now - self._reported_at.get(drive.path, 0.0) >= failed_drives.REFRESH_S and not self._reporter.busy
         if self.report_directory is not None and (is_change or is_due):
@@ -222,7 +235,7 @@ DRIVES = Drives()
 
 
 def probe(path: str) -> None:
-    """List a drive's top directory, then write, sync and read back a block of a file without a name. Raises OSError."""
+    """Lists a drive's top directory, then writes, syncs and reads back a block of an anonymous file. Raises OSError."""
     os.listdir(path)
     with tempfile.TemporaryFile(dir=path, prefix=".probe-", buffering=0) as file:
         file.write(bytes(_PROBE_BYTES))

@@ -1,7 +1,7 @@
 """Runs a function in a process that the command does not have to wait for.
 
-A process cannot exit while one of its threads waits for a hung disk, not even by SIGKILL, and its shell waits with it.
-A command that looks at drives therefore does so in a grandchild, which holds none of the command's descriptors.
+A process cannot exit while one of its threads waits for a hung drive, not even on SIGKILL, and its shell waits with it.
+A command therefore inspects drives in a grandchild, which holds none of the command's descriptors.
 """
 
 from __future__ import annotations
@@ -16,9 +16,11 @@ from objstore.runtime import process
 
 
 def result_of(function: Callable[[], Any]) -> Any:
-    """What a function returns, which must be JSON. The function must not change anything: if it raises, it is called
-    again in this process so that the caller gets the error. A process with other threads does not fork, and calls it
-    itself."""
+    """Calls a function in a grandchild process and returns its result, which must be serializable as JSON.
+
+    The function must have no side effects: if it raises, it is called again in this process so that the caller receives
+    the error. A process that has other threads does not fork, and calls the function itself.
+    """
     if threading.active_count() > 1:
         return function()
     read_fd, write_fd = os.pipe2(os.O_CLOEXEC)

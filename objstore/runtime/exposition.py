@@ -1,9 +1,11 @@
-"""Metrics for Prometheus: what there is (Definition), with its numbers (Family), as the text that a scrape reads.
+"""Prometheus metrics: their definitions, their samples, and the text format that a scrape reads.
 
-The only importer of prometheus_client, which writes the text. Numbers come from elsewhere: a process that answers a
-scrape shows those of all processes of its server (shared_rows.py) and what daemons have left on disk, so nothing is
-counted in the library's own objects. It takes tens of microseconds a line: pause() is called every few lines, for the
-others who need the hub. Source: https://prometheus.io/docs/instrumenting/exposition_formats/ and, of names,
+This is the only module that imports prometheus_client, which writes the text. Nothing is counted in the library's own
+objects. The process that serves a scrape reports the values of all processes of its server
+(runtime/shared_memory/rows.py) and the values that daemons have stored on disk.
+
+The library takes tens of microseconds per line, so pause() is called every few lines to let other green threads run.
+Sources: https://prometheus.io/docs/instrumenting/exposition_formats/ and, for names,
 https://prometheus.io/docs/practices/naming/
 """
 
@@ -25,8 +27,12 @@ Kind = Literal["counter", "gauge", "histogram"]
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """name: as it is queried; of a counter it ends with _total, of a histogram it is without _bucket, _sum and _count.
-    text: what it says, in a sentence. labels: each has few values, and none that clients choose."""
+    """The definition of one metric.
+
+    name: The name used in queries. A counter's name ends with _total. A histogram's omits _bucket, _sum and _count.
+    text: The help text, in one sentence.
+    labels: The label names. Each label must have few values, and no value that a client chooses.
+    """
 
     name: str
     kind: Kind
@@ -36,7 +42,7 @@ class Definition:
 
 @dataclass(slots=True)
 class Family:
-    """A metric with its numbers; add() and add_histogram() take the values of its labels in their order."""
+    """A metric with its samples. add() and add_histogram() take the label values in the order of the definition."""
 
     definition: Definition
     samples: list[Sample] = field(default_factory=list)
@@ -45,7 +51,7 @@ class Family:
         self.samples.append(Sample(self.definition.name, self._named(labels), value))
 
     def add_histogram(self, bounds: Sequence[float], counts: Sequence[float], total: float, *labels: str) -> None:
-        """counts: of observations up to each bound and above the one before; the last one is of those above all."""
+        """Adds a histogram. `counts` is not cumulative, and its last item counts the observations above all bounds."""
         name, named, seen = self.definition.name, self._named(labels), 0.0
         for bound, count in zip((*map(str, bounds), "+Inf"), counts, strict=True):
             seen += count
@@ -58,7 +64,7 @@ class Family:
 
 
 def text(families: Iterable[Family], pause: Callable[[], None] = lambda: None) -> bytes:
-    """What a scrape reads, of CONTENT_TYPE. Families without numbers are left out."""
+    """Returns the body of a scrape response, of type CONTENT_TYPE. Families without samples are omitted."""
     return generate_latest(_Collected(families, pause))
 
 
@@ -71,15 +77,15 @@ class _Collected(Collector):
         for family in self._families:
             if family.samples:
                 definition = family.definition
-                # The library puts the end of a counter's name back.
+                # The library appends _total to a counter's name again.
                 metric = Metric(definition.name.removesuffix("_total"), definition.text, definition.kind)
-                metric.samples = _Unhurried(family.samples, self._pause)
+                metric.samples = _PausingSamples(family.samples, self._pause)
                 yield metric
             self._pause()
 
 
-class _Unhurried(list[Sample]):
-    """Samples that are written a few at a time."""
+class _PausingSamples(list[Sample]):
+    """A list of samples that calls pause() regularly while it is iterated."""
 
     def __init__(self, samples: Iterable[Sample], pause: Callable[[], None]) -> None:
         super().__init__(samples)

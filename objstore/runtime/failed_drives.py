@@ -20,7 +20,7 @@ _PREFIX = "failed-drive-"
 
 
 def publish(directory: Path, drive: str, problem: str) -> None:
-    """problem: "" for a drive that is back in service. Raises OSError."""
+    """Records a drive's problem, or clears the record if `problem` is "". Raises OSError."""
     path = directory / f"{_PREFIX}{drive}"
     if not problem:
         path.unlink(missing_ok=True)
@@ -31,7 +31,7 @@ def publish(directory: Path, drive: str, problem: str) -> None:
 
 
 def read(directory: Path) -> dict[str, str]:
-    """The reason by drive name; empty if the directory cannot be read."""
+    """Returns the reason for each failed drive, by name. The result is empty if the directory cannot be read."""
     found = {}
     with suppress(OSError):
         for path in directory.glob(f"{_PREFIX}*"):

@@ -1,9 +1,10 @@
-"""Files on a device: every effect on disk that durability rests on, in one seam.
+"""The file system seam: the disk operations on which durability depends.
 
-Engines and brokers call these methods and nothing of `os` that writes, so that a test can record each effect, fail it
-with ENOSPC or EIO, or stop between two of them. Paths are str; descriptors are ints. Errors are OSError, as they come.
+Engines and brokers write through these methods instead of calling `os`, so that a test can record each operation, fail
+it with ENOSPC or EIO, or stop between two operations. Paths are str and descriptors are int. OSError is passed on
+unchanged.
 
-The rule behind the names: what says `durable` has also synced the directory; a rename alone can vanish at power loss.
+A method with `durable` in its name also syncs the directory, because a rename alone can be lost in a power failure.
 """
 
 from __future__ import annotations
@@ -26,13 +27,16 @@ _libc = ctypes.CDLL(None, use_errno=True)
 _KEEP_SIZE = 1
 _READ_BYTES = 1 << 14
 _LOCK_ATTEMPTS = 10
-"""How often a lock is taken again because its file was removed meanwhile."""
+"""The maximum number of attempts to take a lock whose file is removed concurrently."""
 _MAKE_ATTEMPTS = 10
-"""How often a directory above is made again because a cleaner removed it as empty."""
+"""The maximum number of attempts to create a directory whose empty parent a cleaner removes concurrently."""
 
 
 class Fs:
-    """The real file system. sleep: how a lock waits (green inside servers, plain in commands)."""
+    """The real file system.
+
+    sleep: The function that pauses between attempts to take a lock. Servers pass a green one, and commands a plain one.
+    """
 
     def __init__(self, sleep: Callable[[float], None] = time.sleep) -> None:
         self._sleep = sleep
@@ -40,7 +44,7 @@ class Fs:
     # Directories
 
     def make_directories(self, path: str) -> None:
-        """Create a directory and its missing parents, and make each new name durable."""
+        """Creates a directory and its missing parents, and makes each new entry durable."""
         missing = []
         while not os.path.isdir(path):
             missing.append(path)
@@ -53,8 +57,11 @@ class Fs:
             self.sync_directory(os.path.dirname(directory))
 
     def create_directories(self, path: str) -> list[str]:
-        """As make_directories, without syncing: the directories that got a new entry, innermost first, for the caller
-        to sync once everything else it writes is in place."""
+        """Creates directories like make_directories(), but does not sync them.
+
+        Returns the directories that received a new entry, innermost first. The caller syncs them once its other writes
+        are in place.
+        """
         changed: list[str] = []
         parent = path.rpartition("/")[0]
         for _ in range(_MAKE_ATTEMPTS):
@@ -66,10 +73,10 @@ class Fs:
                 changed = [*self.create_directories(parent), *changed]
             else:
                 return [parent, *changed]
-        raise FileNotFoundError(errno.ENOENT, "the directory above keeps vanishing", path)
+        raise FileNotFoundError(errno.ENOENT, "the parent directory was removed repeatedly", path)
 
     def sync_directory(self, path: str) -> None:
-        """Make the names in a directory durable."""
+        """Makes the entries of a directory durable."""
         fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(fd)
@@ -77,12 +84,12 @@ class Fs:
             os.close(fd)
 
     def sync_directories(self, paths: Sequence[str]) -> None:
-        """As sync_directory for several, in any order or at once."""
+        """Syncs several directories, in any order or concurrently."""
         for path in paths:
             self.sync_directory(path)
 
     def remove_directory(self, path: str) -> bool:
-        """Remove an empty directory; False when it is not empty or not there."""
+        """Removes an empty directory. Returns False if it is not empty or does not exist."""
         try:
             os.rmdir(path)
         except OSError as error:
@@ -92,33 +99,35 @@ class Fs:
         return True
 
     def names(self, path: str) -> list[str]:
-        """What is in a directory, in any order."""
+        """Returns the entries of a directory, in any order."""
         return os.listdir(path)
 
     # Files
 
     def open_unnamed(self, directory: str) -> int:
-        """A file without a name in `directory`, to be given one by link(). Raises OSError(EOPNOTSUPP or EISDIR) where
-        the file system has no O_TMPFILE."""
+        """Opens an anonymous file in `directory`, which link() can name later.
+
+        Raises OSError (EOPNOTSUPP or EISDIR) if the file system does not support O_TMPFILE.
+        """
         return os.open(directory, os.O_TMPFILE | os.O_WRONLY, 0o644)
 
     def open_append(self, path: str) -> int:
-        """A file to append to, created when missing."""
+        """Opens a file for appending, and creates it if it is missing."""
         return os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
 
     def open_new(self, path: str, mode: int) -> int:
-        """A file to write. Raises FileExistsError."""
+        """Creates a file and opens it for writing. Raises FileExistsError."""
         return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
 
     def open_list(self, path: str) -> tuple[int, bool]:
-        """A file to read and append to, created when missing; (descriptor, whether it was created)."""
+        """Opens or creates a file for reading and appending. Returns the descriptor and whether it was created."""
         try:
             return os.open(path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC), False
         except FileNotFoundError:
             return os.open(path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC | os.O_CREAT, 0o644), True
 
     def content(self, path: str) -> bytes | None:
-        """All of a small file; None when it is not there."""
+        """Returns the whole content of a small file, or None if it does not exist."""
         try:
             fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError:
@@ -129,9 +138,9 @@ class Fs:
             os.close(fd)
 
     def rest(self, fd: int) -> bytes:
-        """What a file holds from the descriptor's position on."""
+        """Reads from the descriptor's position to the end of the file."""
         data = piece = os.read(fd, _READ_BYTES)
-        # A short read of a file is its end.
+        # On a regular file, a short read means the end of the file.
         while len(piece) == _READ_BYTES:
             piece = os.read(fd, _READ_BYTES)
             data += piece
@@ -141,21 +150,21 @@ class Fs:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
 
     def open_temporary(self, directory: str, prefix: str = "", suffix: str = "") -> tuple[int, str]:
-        """A new file of a name nobody else has, mode 0600; (descriptor, path)."""
+        """Creates a file with a unique name and mode 0600. Returns its descriptor and path."""
         return tempfile.mkstemp(dir=directory, prefix=prefix, suffix=suffix)
 
     def write(self, fd: int, data: bytes | bytearray | memoryview) -> None:
-        """All of data at the descriptor's position."""
+        """Writes all of the data at the descriptor's position."""
         view = memoryview(data)
         while view:
             view = view[os.write(fd, view) :]
 
     def write_at(self, fd: int, data: bytes, offset: int) -> None:
-        """A few bytes over others, in one piece for whoever reads them."""
+        """Overwrites a few bytes with a single write, so that a reader sees all of them or none."""
         os.pwrite(fd, data, offset)
 
     def bypass_cache(self, fd: int, is_on: bool) -> bool:
-        """Have writes go straight to the disk (O_DIRECT) or not; False where the file system cannot."""
+        """Turns direct I/O (O_DIRECT) on or off. Returns False if the file system does not support it."""
         flags = fcntl.fcntl(fd, fcntl.F_GETFL)
         try:
             fcntl.fcntl(fd, fcntl.F_SETFL, flags | os.O_DIRECT if is_on else flags & ~os.O_DIRECT)
@@ -166,8 +175,10 @@ class Fs:
         return True
 
     def write_past_cache(self, fd: int, data: memoryview) -> int:
-        """How much of data one write took; 0 where its address, its size or the position are not what the disk
-        needs."""
+        """Makes one write with direct I/O and returns the number of bytes written.
+
+        Returns 0 if the buffer's address, its size or the file position is not aligned as the drive requires.
+        """
         try:
             return os.write(fd, data)
         except OSError as error:
@@ -182,12 +193,12 @@ class Fs:
         os.fdatasync(fd)
 
     def sync_together(self, fds: Sequence[int]) -> None:
-        """As sync for several files, in any order or at once."""
+        """Syncs several files, in any order or concurrently."""
         for fd in fds:
             self.sync(fd)
 
     def sync_with_directory(self, fd: int, directory: str) -> None:
-        """Make a file and its name durable, in any order or at once."""
+        """Makes a file and its directory entry durable, in any order or concurrently."""
         self.sync(fd)
         self.sync_directory(directory)
 
@@ -195,8 +206,10 @@ class Fs:
         os.ftruncate(fd, size)
 
     def preallocate(self, fd: int, size: int) -> None:
-        """Reserve blocks without changing the file's size. Raises OSError(ENOSPC); a file system that cannot is let
-        off."""
+        """Reserves blocks without changing the file's size. Raises OSError (ENOSPC).
+
+        Does nothing if the file system does not support preallocation.
+        """
         if size <= 0:
             return
         if _libc.fallocate(fd, _KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size)) != 0:
@@ -205,21 +218,21 @@ class Fs:
                 raise OSError(code, os.strerror(code))
 
     def drop_cache(self, fd: int, offset: int, length: int) -> None:
-        """Tell the kernel these pages will not be read again soon."""
+        """Advises the kernel that these pages will not be read again soon."""
         os.posix_fadvise(fd, offset, length, os.POSIX_FADV_DONTNEED)
 
     def link(self, fd: int, path: str) -> None:
-        """Give an unnamed file a name. Raises FileExistsError."""
+        """Gives an anonymous file a name. Raises FileExistsError."""
         # Without src_dir_fd (any descriptor will do) Python calls link(), which does not follow /proc/self/fd and
         # fails with EXDEV.
         os.link(f"/proc/self/fd/{fd}", path, src_dir_fd=fd, follow_symlinks=True)
 
     def link_name(self, source: str, target: str) -> None:
-        """A second name for a named file. Raises FileExistsError."""
+        """Creates a hard link to a named file. Raises FileExistsError."""
         os.link(source, target)
 
     def replace_symlink(self, target: str, path: str) -> None:
-        """A symbolic link at `path`, instead of what is there, in one step; not durable. Its directory must exist."""
+        """Atomically replaces `path` with a symbolic link, without syncing. The directory must exist."""
         temporary = f"{path}.{os.getpid()}-{threading.get_ident()}.tmp"
         self.unlink(temporary)
         os.symlink(target, temporary)
@@ -230,7 +243,7 @@ class Fs:
             raise
 
     def rename(self, source: str, target: str) -> None:
-        """Replace target in one step; not durable until its directory is synced."""
+        """Atomically replaces the target. The rename is not durable until the directory is synced."""
         os.rename(source, target)
 
     def rename_durable(self, source: str, target: str) -> None:
@@ -238,7 +251,7 @@ class Fs:
         self.sync_directory(os.path.dirname(target))
 
     def unlink(self, path: str) -> bool:
-        """Remove a name; False when it is not there."""
+        """Removes a file. Returns False if it does not exist."""
         try:
             os.unlink(path)
         except FileNotFoundError:
@@ -246,8 +259,10 @@ class Fs:
         return True
 
     def create_file(self, path: str, data: bytes, mode: int = 0o644) -> None:
-        """Write a new file durably, with one wait for the disk where replace_file has two. Until then, and after a
-        crash, it may be found empty or cut short. Raises FileExistsError."""
+        """Writes a new file durably, with one wait for the disk where replace_file() needs two.
+
+        Before this returns, and after a crash, the file may be empty or truncated. Raises FileExistsError.
+        """
         fd = self.open_new(path, mode)
         try:
             self.write(fd, data)
@@ -259,9 +274,12 @@ class Fs:
             os.close(fd)
 
     def replace_file(self, path: str, data: bytes, mode: int = 0o644, suffix: str = "") -> None:
-        """Write a whole file so that a crash leaves the old one or the new one: temporary, fsync, rename, fsync.
+        """Writes a whole file so that a crash leaves either the old or the new content.
 
-        suffix: of the temporary's name, for who removes what a crash left."""
+        The steps are: write a temporary file, fsync it, rename it, and fsync the directory.
+
+        suffix: The end of the temporary file's name, by which a cleaner can recognize the leftovers of a crash.
+        """
         directory = os.path.dirname(path) or "."
         fd, temporary = self.open_temporary(directory, prefix="." + os.path.basename(path) + ".", suffix=suffix)
         try:
@@ -277,10 +295,10 @@ class Fs:
             raise
         self.sync_directory(directory)
 
-    # Extended attributes, names without the "user." prefix
+    # Extended attributes. Their names are given without the "user." prefix.
 
     def set_attributes(self, target: int | str, attributes: Mapping[str, bytes]) -> None:
-        """Raises OSError: ENOSPC or E2BIG when they do not fit, EOPNOTSUPP where there are none."""
+        """Sets attributes. Raises OSError: ENOSPC or E2BIG if they do not fit, EOPNOTSUPP if they are unsupported."""
         for name, value in attributes.items():
             os.setxattr(target, f"user.{name}", value)
 
@@ -305,20 +323,21 @@ class Fs:
     # Space and locks
 
     def free_space(self, path: str) -> tuple[int, int]:
-        """(bytes free for an ordinary user, bytes in all) of the file system of path."""
+        """Returns the bytes available to an unprivileged user and the total bytes of the file system of `path`."""
         status = os.statvfs(path)
         return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize
 
     def lock(self, path: str, timeout_s: float) -> AbstractContextManager[None]:
-        """Hold flock(LOCK_EX) on a file, created when missing (its directory must exist). Raises LockTimeout.
+        """Returns a context manager that holds flock(LOCK_EX) on a file. Entering it raises LockTimeout.
 
-        Whoever shares the disk locks the same inode, so the file is never replaced. It may go together
-        with its directory: who has waited for a file that has no name any more locks the one that stands there now.
+        The file is created if it is missing, but its directory must exist. All processes that share the drive must lock
+        the same inode, so the file is never replaced. It may be removed together with its directory. A process that
+        acquires the lock of an unlinked file tries again with the file that is now at the path.
         """
         return _Lock(self, path, timeout_s)
 
     def acquire(self, fd: int, path: str, timeout_s: float) -> None:
-        """flock(LOCK_EX) on an open file; release() or closing it ends that. Raises LockTimeout."""
+        """Takes flock(LOCK_EX) on an open file, until release() is called or the file is closed. Raises LockTimeout."""
         waited, attempt = 0.0, 0
         while True:
             try:
@@ -332,8 +351,10 @@ class Fs:
             waited, attempt = waited + pause, attempt + 1
 
     def hold(self, fd: int) -> bool:
-        """Take the lock of an open file without waiting, for as long as it is open: whether nobody else had it. The end
-        of the process ends that too."""
+        """Tries to lock an open file without waiting, and returns whether that succeeded.
+
+        The lock lasts until the file is closed or the process ends.
+        """
         try:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -341,7 +362,7 @@ class Fs:
         return True
 
     def release(self, fd: int) -> None:
-        """Give up what acquire() took."""
+        """Releases the lock that acquire() took."""
         fcntl.flock(fd, fcntl.LOCK_UN)
 
 

@@ -1,7 +1,7 @@
-"""One green thread at a time, by key: those of one process queue up, in order, for what only one of them may do.
+"""A keyed lock for the green threads of one process. Waiters acquire a key in the order of their arrival.
 
-Behind a gate stands a lock that other processes see (flock). With the gate, the green threads of one process never poll
-for a lock that one of them holds.
+A caller acquires the key before it takes a lock that other processes see (flock). As a result, a green thread never
+polls for a file lock that another green thread of the same process holds.
 """
 
 from __future__ import annotations
@@ -13,56 +13,56 @@ from objstore.runtime.green import Future, TimedOut
 
 
 class Gates:
-    """Gates that exist while somebody is inside. Used in the hub's thread alone."""
+    """One lock per key, which exists only while the key is held. Only the hub's thread may use it."""
 
     def __init__(self) -> None:
-        self._lines: dict[str, deque[Future]] = {}
+        self._waiters: dict[str, deque[Future]] = {}
 
     def __len__(self) -> int:
-        """Keys that somebody is alone for."""
-        return len(self._lines)
+        """Returns the number of keys that are currently locked."""
+        return len(self._waiters)
 
     def held(self, key: str, timeout_s: float) -> Held:
-        """with gates.held(path, 10.0): alone for that key. Raises LockTimeout."""
+        """Returns a context manager that holds the lock of a key. Entering it raises LockTimeout after timeout_s."""
         return Held(self, key, timeout_s)
 
     def enter(self, key: str, timeout_s: float) -> None:
-        """Raises LockTimeout. Who has entered must leave()."""
-        line = self._lines.get(key)
-        if line is None:
-            self._lines[key] = deque()
+        """Acquires the lock of a key, which the caller must release with leave(). Raises LockTimeout."""
+        waiters = self._waiters.get(key)
+        if waiters is None:
+            self._waiters[key] = deque()
             return
-        turn = Future()
-        line.append(turn)
+        granted = Future()
+        waiters.append(granted)
         try:
-            turn.wait(timeout_s)
+            granted.wait(timeout_s)
         except BaseException as error:
-            if turn.is_set:
+            if granted.is_set:
                 self.leave(key)
             else:
-                line.remove(turn)
+                waiters.remove(granted)
             if isinstance(error, TimedOut):
                 raise LockTimeout(key, timeout_s) from None
             raise
 
     def leave(self, key: str) -> None:
-        line = self._lines[key]
-        if line:
-            line.popleft().set()
+        waiters = self._waiters[key]
+        if waiters:
+            waiters.popleft().set()
         else:
-            del self._lines[key]
+            del self._waiters[key]
 
 
 class Held:
-    __slots__ = ("_gates", "_key", "_timeout_s")
+    __slots__ = ("_lock", "_key", "_timeout_s")
 
     def __init__(self, gates: Gates, key: str, timeout_s: float) -> None:
-        self._gates = gates
+        self._lock = gates
         self._key = key
         self._timeout_s = timeout_s
 
     def __enter__(self) -> None:
-        self._gates.enter(self._key, self._timeout_s)
+        self._lock.enter(self._key, self._timeout_s)
 
     def __exit__(self, *_: object) -> None:
-        self._gates.leave(self._key)
+        self._lock.leave(self._key)

@@ -1,12 +1,12 @@
-"""Generations: how every worker of a machine learns at once that something it has cached was changed by another.
+"""Cache generations, through which every worker on a node learns immediately that a cached entry has changed.
 
-A table of 64-bit stamps in memory shared by all processes forked after create(). A name falls into one slot by its
-hash; whoever changes the entity bumps the slot, before and after, and a cached entry is valid only while the slot
-holds the stamp that was read before the entry was fetched. Two names that share a slot invalidate each other, which
-costs a fetch and nothing else.
+All processes that are forked after create() share a table of 64-bit change tokens. The hash of a name selects its slot.
+A process that changes an entity bumps the slot before and after the change. A cached entry is valid only while the slot
+holds the token that was read before the entry was fetched. Two names that share a slot invalidate each other, which
+costs only a fetch.
 
-A bump stores a stamp nobody has used before instead of adding one: additions of two processes at once can lose one,
-a stamp cannot. Slots are aligned and eight bytes wide, so a reader sees the old stamp or the new one.
+A bump stores a token that has never been used, instead of adding one, because concurrent increments can lose an update.
+Slots are aligned and eight bytes wide, so a reader sees either the old token or the new one.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _PID_MASK = (1 << 20) - 1
 
 
 class Generations:
-    """The table. `stamp` and `bump` never wait and never fail."""
+    """The shared table. stamp() and bump() never block and never fail."""
 
     def __init__(self, slot_count: int = _SLOTS) -> None:
         self._memory = mmap.mmap(-1, slot_count * _SLOT_BYTES)
@@ -32,18 +32,18 @@ class Generations:
         self._slot_count = slot_count
         self._last = 0
         self.id = 1 + int.from_bytes(os.urandom(6))
-        """Tells those who share this table from all others."""
+        """Distinguishes the processes that share this table from all others."""
 
     def stamp(self, name: str) -> int:
-        """The present generation of a name: read it before fetching what is to be cached."""
+        """Returns the current generation of a name. Read it before fetching the value to be cached."""
         return self._slots[self._slot(name)]
 
     def bump(self, name: str) -> None:
-        """Make every cached entry of the name invalid, in every process."""
+        """Invalidates every cached entry of the name, in every process."""
         self._slots[self._slot(name)] = self._fresh()
 
     def _slot(self, name: str) -> int:
-        # crc32, not hash(): that one is salted by process, and workers of a spawned pool would disagree.
+        # hash() is salted per process, so the workers of a spawned pool would disagree. crc32 is not.
         return zlib.crc32(name.encode("utf-8", "surrogateescape")) % self._slot_count
 
     def _fresh(self) -> int:
@@ -56,7 +56,10 @@ _shared: Generations | None = None
 
 
 def create() -> Generations:
-    """The process' table, made on the first call. Call it before forking workers, or each has a table of its own."""
+    """Returns this process's table, which the first call creates.
+
+    Call this before forking, so that workers share it.
+    """
     global _shared
     if _shared is None:
         _shared = Generations()

@@ -1,11 +1,12 @@
-"""Green threads: the only module that knows eventlet, so that it can be replaced.
+"""Green threads and native thread pools. This is the only module that imports eventlet, so that it can be replaced.
 
-One hub per process, started by the first wait; never fork after that. Sockets are plain non-blocking ones: code waits
-for a descriptor here and then calls recv or send itself. Blocking disk work that can stall goes through a ThreadPool of
-native threads; what runs there returns a value, and neither logs nor touches green primitives (they would deadlock on
-each other's locks).
+Each process has one hub (event loop), which the first wait starts. A process must not fork after that. Sockets are
+plain non-blocking sockets: the caller waits for a descriptor here and then calls recv or send itself.
 
-Every wait takes a deadline or belongs to a greenlet that its owner kills.
+Disk work that can stall runs in a ThreadPool of native threads. A function that runs there returns a value. It must not
+log or use green primitives, because native and green threads would deadlock on each other's locks.
+
+Every wait either has a deadline or runs in a green thread that its owner kills.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ from typing import Any, ClassVar, Generic, ParamSpec, TypeVar, cast
 
 from objstore.runtime.handoff import Bell, Mailbox
 
-# runtime/addresses.py resolves names in native threads: without eventlet's own resolver a process is 9 MB smaller.
+# runtime/net/resolver.py resolves names in native threads. Without eventlet's own resolver, a process is 9 MB smaller.
 os.environ.setdefault("EVENTLET_NO_GREENDNS", "yes")
 with warnings.catch_warnings():
-    # eventlet announces its retirement at every import; the decision stands in doc/decisions/.
+    # eventlet warns of its retirement on every import. doc/decisions/ explains why it is still used.
     warnings.simplefilter("ignore")
     import eventlet
     import eventlet.hubs
@@ -69,25 +70,25 @@ _log = logging.getLogger("objstore.green")
 
 
 class TimedOut(Exception):
-    """A wait passed its deadline."""
+    """A wait exceeded its deadline."""
 
 
 def patch_sockets() -> None:
-    """Make the standard library's socket and select green, for libraries that bring their own I/O. Once, at boot.
+    """Makes the standard library's socket and select modules green, for libraries that do their own I/O.
 
-    Threads stay native: patched locks and native threads deadlock each other in logging.
+    Call this once, at startup. Threads stay native, because patched locks and native threads deadlock in logging.
     """
     if not eventlet.patcher.is_monkey_patched("socket"):
         eventlet.monkey_patch(all=False, socket=True, select=True)
 
 
 def sleep(seconds: float = 0) -> None:
-    """Let others run for `seconds`; 0 lets everybody who is ready run once."""
+    """Lets other green threads run for `seconds`. With 0, every green thread that is ready runs once."""
     eventlet.sleep(seconds)
 
 
 class Task:
-    """A spawned green thread. Its owner joins or kills it; an unexpected exception is logged, not lost."""
+    """A spawned green thread. Its owner must join or kill it. An unexpected exception is logged, so it is not lost."""
 
     __slots__ = ("_thread",)
 
@@ -95,7 +96,7 @@ class Task:
         self._thread = thread
 
     def join(self) -> Any:
-        """Wait for the end; returns the function's value or raises what it raised."""
+        """Waits for the green thread to end, and returns the function's result or raises its exception."""
         return self._thread.wait()
 
     def kill(self) -> None:
@@ -107,20 +108,22 @@ class Task:
 
 
 def spawn(function: Callable[P, Any], *args: P.args, **kwargs: P.kwargs) -> Task:
-    """Run a function in a green thread of its own."""
+    """Runs a function in a new green thread."""
     return Task(eventlet.spawn(function, *args, **kwargs))
 
 
 def call_after(seconds: float, function: Callable[[], Any]) -> Callable[[], None]:
-    """Call a function that never waits, from the hub, after a delay. Returns what cancels it."""
+    """Calls a non-blocking function from the hub after a delay. Returns a function that cancels the call."""
     timer = eventlet.hubs.get_hub().schedule_call_global(seconds, function)
     cancel: Callable[[], None] = timer.cancel
     return cancel
 
 
 class _Waiters(dict[Any, None]):
-    """In place of eventlet's set, which is ordered by addresses: who came first is woken first, and a simulated run is
-    the same each time."""
+    """A replacement for eventlet's set of waiters, which is ordered by memory address.
+
+    Waiters are woken in the order of their arrival, which makes simulated runs reproducible.
+    """
 
     def add(self, who: Any) -> None:
         self[who] = None
@@ -130,7 +133,7 @@ class _Waiters(dict[Any, None]):
 
 
 class Future:
-    """A value that one green thread sets and others wait for. Set once."""
+    """A value that one green thread sets, once, and that other green threads wait for."""
 
     __slots__ = ("_event",)
 
@@ -149,7 +152,7 @@ class Future:
         return bool(self._event.ready())
 
     def wait(self, timeout_s: float | None = None) -> Any:
-        """The value, or the error it failed with. Raises TimedOut."""
+        """Returns the value, or raises the error that was passed to fail(). Raises TimedOut after timeout_s."""
         if timeout_s is None or self._event.ready():
             return self._event.wait()
         with deadline(timeout_s):
@@ -157,9 +160,9 @@ class Future:
 
 
 class deadline:
-    """with deadline(2.5): raises TimedOut inside the block after that many seconds. None: no deadline.
+    """A context manager that raises TimedOut inside its block after the given number of seconds. None disables it.
 
-    It costs a timer: where a watchdog already bounds the wait, do without.
+    Each use costs a timer, so omit it where a watchdog already bounds the wait.
     """
 
     __slots__ = ("_seconds", "_cancel", "_owner")
@@ -180,12 +183,12 @@ class deadline:
 
 
 def wait_readable(fd: int, timeout_s: float | None = None) -> None:
-    """Until a descriptor has something to read, or is closed by its peer. Raises TimedOut."""
+    """Waits until a descriptor has data to read or is closed by its peer. Raises TimedOut."""
     eventlet.hubs.trampoline(fd, read=True, timeout=timeout_s, timeout_exc=TimedOut)
 
 
 def wait_writable(fd: int, timeout_s: float | None = None) -> None:
-    """Until a descriptor takes more bytes. Raises TimedOut."""
+    """Waits until a descriptor accepts more data. Raises TimedOut."""
     eventlet.hubs.trampoline(fd, write=True, timeout=timeout_s, timeout_exc=TimedOut)
 
 
@@ -194,15 +197,19 @@ _wait_watched: WatchedWait | None = None
 
 
 def set_watched_wait(wait: WatchedWait) -> None:
-    """A cheaper wait_any for descriptors that are watched already; it returns None when some are not. By watch.py."""
+    """Installs a cheaper wait_any for watched descriptors. runtime/concurrency/watch.py calls this.
+
+    The installed function returns None if any of the descriptors is not watched.
+    """
     global _wait_watched
     _wait_watched = wait
 
 
 def wait_any(readable: Iterable[int], writable: Iterable[int] = (), timeout_s: float | None = None) -> bool:
-    """Until one of many descriptors is ready; False when timeout_s passed first. One green thread, many peers.
+    """Waits until one of several descriptors is ready. Returns False if timeout_s passes first.
 
-    Which one is ready is for the caller to find by trying: its sockets are non-blocking.
+    This lets one green thread serve many peers. The caller finds the ready descriptor by trying each of its
+    non-blocking sockets.
     """
     readable, writable = tuple(readable), tuple(writable)
     if _wait_watched is not None:
@@ -216,7 +223,7 @@ def wait_any(readable: Iterable[int], writable: Iterable[int] = (), timeout_s: f
     is_waiting = True
 
     def wake(_: object = None) -> None:
-        # The hub calls every listener of one poll, those removed meanwhile too: this green thread may have gone on.
+        # The hub calls every listener of a poll, even removed ones, so this green thread may have stopped waiting.
         if is_waiting:
             current.switch(True)
 
@@ -238,30 +245,30 @@ def wait_any(readable: Iterable[int], writable: Iterable[int] = (), timeout_s: f
 
 
 current: Callable[[], Any] = getcurrent
-"""The running green thread, to be switched to from the hub: what park() waits for."""
+"""Returns the running green thread. The hub switches to it to end a park()."""
 
 
 def park() -> Any:
-    """Run others until something in the hub switches back to this green thread; returns what it was given.
+    """Suspends this green thread until the hub switches back to it, and returns the value passed to the switch.
 
-    Whoever parks has said where it waits (runtime/watch.py), or nobody will ever wake it.
+    The caller must first register itself as a waiter (runtime/concurrency/watch.py), or it is never woken.
     """
     hub = eventlet.hubs.get_hub()
     loop = hub.greenlet
     if getcurrent().parent is loop and not loop.dead:
-        # All that the hub's own switch() makes sure of, for a fifth of its price: a write parks some twenty times.
+        # These checks equal those of the hub's switch() at a fifth of the cost. A write parks about 20 times.
         return loop.switch()
     return hub.switch()
 
 
 def on_readable(fd: int, callback: Callable[[], None]) -> Callable[[], None]:
-    """Call a function that never waits, from the hub, whenever a descriptor is readable (level-triggered).
+    """Calls a non-blocking function from the hub whenever a descriptor is readable (level-triggered).
 
-    Returns what ends it; that must be called before the descriptor is closed.
+    Returns a function that unregisters the callback. It must be called before the descriptor is closed.
     """
 
     def call(_: object) -> None:
-        # The hub drops a listener that raises: nobody would hear of this descriptor again.
+        # The hub drops a listener that raises, after which events on this descriptor would be lost.
         try:
             callback()
         except (KeyboardInterrupt, SystemExit):
@@ -275,15 +282,17 @@ def on_readable(fd: int, callback: Callable[[], None]) -> Callable[[], None]:
 
 
 def may_wait() -> bool:
-    """False in a callback of the hub, and in a finalizer that the collector runs there."""
+    """Returns False in a callback of the hub, and in a finalizer that the garbage collector runs there."""
     return getcurrent() is not eventlet.hubs.get_hub().greenlet
 
 
 class Job(Generic[T]):
-    """A function that a native thread runs. Its owner joins it; one that nobody joins runs to its end all the same.
+    """A function call that runs in a native thread. It runs to completion even if its owner never joins it.
 
-    error: what the function raised. when_done: called in the hub's thread when the job ends. holding: the bell for
-    which the hub is blocked. is_handed_back: the job ended while the hub was blocked for it.
+    error: The exception that the function raised.
+    when_done: Called in the hub's thread when the job ends.
+    holding: The event on which the hub is blocked for this job, if any.
+    is_handed_back: Whether the job ended while the hub was blocked for it.
     """
 
     __slots__ = (
@@ -299,7 +308,7 @@ class Job(Generic[T]):
         self._value: Any = None
         self._abandoned: Exception | None = None
         self._discard: Callable[[T], object] | None = None
-        # Two threads race for the item of each of these lists; list.pop() is atomic.
+        # Two threads race for the single item of each of these lists. list.pop() is atomic.
         self._unclaimed = [True]
         self.holding: list[Bell] = []
         self.is_handed_back = False
@@ -309,7 +318,10 @@ class Job(Generic[T]):
         self.when_done: Callable[[Job[T]], None] | None = None
 
     def join(self) -> T:
-        """Wait (green) for the end; returns or raises what the function does, or raises what abandon() was given."""
+        """Suspends the green thread until the job ends, and returns the function's result or raises its exception.
+
+        If the job is abandoned, raises the error that was passed to abandon().
+        """
         if not self.is_done and self._abandoned is None:
             self._waiter = getcurrent()
             try:
@@ -323,16 +335,16 @@ class Job(Generic[T]):
         return cast(T, self._value)
 
     def cancel(self) -> bool:
-        """Keep the function from starting; False if it has started. The caller then calls abandon()."""
+        """Prevents the function from starting, or returns False if it has started. The caller then calls abandon()."""
         return _take(self._unclaimed) is not None
 
     def abandon(self, error: Exception) -> None:
-        """Have join() raise an error now. A function that has started goes on."""
+        """Makes join() raise an error now. A function that has already started keeps running."""
         self._abandoned = error
         call_after(0, self._wake)
 
     def discard(self, function: Callable[[T], object]) -> None:
-        """Pass the value, now or when it comes, to a function that never waits: the owner will not take it."""
+        """Passes the result, now or when it arrives, to a non-blocking function, because the owner will not use it."""
         self._discard = function
         if self.is_done and self.has_run and self.error is None:
             function(self._value)
@@ -343,7 +355,7 @@ class Job(Generic[T]):
             return
         try:
             self._value = self._function(*self._args)
-        except BaseException as error:  # Carried to whoever joins, whatever it is.
+        except BaseException as error:  # join() raises it, whatever its type.
             self.error = error
         self.has_run = True
 
@@ -370,9 +382,13 @@ def _take(items: list[T]) -> T | None:
 
 
 class ThreadPool:
-    """A bounded pool of native threads for disk work that can stall: one per device, so that a slow disk stops
-    only its own requests. Threads start at first use, hence after any fork, and end with the pool. busy: jobs that
-    have not ended."""
+    """A bounded pool of native threads for disk work that can stall.
+
+    Each drive has its own pools, so a slow drive delays only its own requests. Threads start on first use, and
+    therefore after any fork. They end when the pool is garbage collected.
+
+    busy: The number of jobs that have not ended.
+    """
 
     _all: ClassVar[weakref.WeakSet[ThreadPool]] = weakref.WeakSet()
 
@@ -386,27 +402,31 @@ class ThreadPool:
         self.busy = 0
 
     def run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Call a function in a native thread and wait for it (green). Returns or raises what it does.
+        """Calls a function in a native thread, and returns its result or raises its exception.
 
-        Whoever is killed meanwhile leaves it running; what comes of it is dropped."""
+        Only the calling green thread waits. If it is killed, the function keeps running and its result is dropped.
+        """
         return self.start(function, *args, **kwargs).join()
 
     def start(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> Job[T]:
-        """As run(), without waiting yet."""
+        """Starts a function like run(), but returns without waiting for it."""
         assert not kwargs, "positional arguments only"
         job = Job(self, function, args)
         self._submit(job)
         return job
 
     def start_holding(self, function: Callable[[], T], hold_s: float) -> tuple[Job[T], bool]:
-        """As start(), and block the hub until the function ends or calls release_hub(), for hold_s at most. Meanwhile
-        the thread has the interpreter to itself. Returns the job, and False if the time ran out."""
+        """Starts a function and blocks the hub until it ends or calls release_hub(), for at most hold_s.
+
+        While the hub is blocked, the thread does not have to compete with it for the GIL. Returns the job and a flag
+        that is False if the time ran out.
+        """
         job = Job(self, function, ())
         bell = _Waker.of_this_process().bell
         job.holding.append(bell)
         self._submit(job)
         while job.holding and bell.wait(hold_s):
-            continue  # The bell may have rung for an earlier job, whose end the hub saw without waiting.
+            continue  # The wakeup may belong to an earlier job, whose end the hub noticed without waiting.
         if _take(job.holding) is not None:
             return job, False
         if job.is_handed_back:
@@ -423,37 +443,37 @@ class ThreadPool:
 
     @classmethod
     def load(cls) -> tuple[int, int]:
-        """(threads, jobs that have not ended) of all pools of this process."""
+        """Returns the numbers of threads and of unfinished jobs in all pools of this process."""
         pools = list(cls._all)
         return sum(pool._started for pool in pools), sum(pool.busy for pool in pools)
 
 
-class _OfThread(threading.local):
+class _ThreadState(threading.local):
     job: Job[Any] | None = None
 
 
-_here = _OfThread()
+_thread_state = _ThreadState()
 
 
 def is_in_pool() -> bool:
-    """Whether the caller runs in a thread of a ThreadPool."""
-    return _here.job is not None
+    """Returns whether the caller runs in a thread of a ThreadPool."""
+    return _thread_state.job is not None
 
 
 def release_hub() -> None:
-    """Let the hub go on if it is blocked for this thread (ThreadPool.start_holding). Call it before a long wait."""
-    job = _here.job
+    """Unblocks the hub if it is blocked for this thread (ThreadPool.start_holding). Call this before a long wait."""
+    job = _thread_state.job
     if job is not None and job.holding and (bell := _take(job.holding)) is not None:
         bell.ring()
 
 
 def _work(jobs: Mailbox[Job[Any] | None], waker: _Waker) -> None:
-    """A native thread. It does not hold the pool, or that would never end."""
+    """Runs jobs in a native thread. The thread holds no reference to the pool, so that the pool can be collected."""
     while (job := jobs.get()) is not None:
-        _here.job = job
+        _thread_state.job = job
         job.run()
-        _here.job = None
-        job.is_handed_back = bool(job.holding)  # First: the hub reads it as soon as the list is empty.
+        _thread_state.job = None
+        job.is_handed_back = bool(job.holding)  # Set first: the hub reads it as soon as the list is empty.
         bell = _take(job.holding)
         if bell is None:
             waker.finished(job)
@@ -468,7 +488,7 @@ def _end_threads(jobs: Mailbox[Job[Any] | None], count: int) -> None:
 
 
 class _Waker:
-    """Brings finished jobs back to the hub's thread through one eventfd per process."""
+    """The channel that returns finished jobs to the hub's thread, through one eventfd per process."""
 
     _instance: _Waker | None = None
 
@@ -500,12 +520,12 @@ class _Waker:
             except (KeyboardInterrupt, SystemExit):
                 raise
             except BaseException as error:
-                # A spawned waiter that ends with an error raises it here, in its parent. Its Task has it for
-                # whoever joins; if it left this callback the hub would drop our eventfd, and every pool with it.
+                # If a spawned waiter ends with an error, the error is raised here, in its parent. Its Task keeps the
+                # error for join(). If it escaped this callback, the hub would drop the eventfd and break every pool.
                 _log.debug("a task ended with %r", error)
 
     def _throw(self, *_: object) -> None:
-        _log.error("the thread pool's eventfd was closed by somebody else")
+        _log.error("the thread pool's eventfd was closed unexpectedly")
 
 
 monotonic = time.monotonic

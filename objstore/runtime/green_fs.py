@@ -1,6 +1,6 @@
 """The file system of servers and daemons, whose disk calls run in the threads of each drive (device_threads.py).
 
-A thread lets the hub go on before it waits for a sync or a lock. Syncs that belong together are submitted together.
+A thread unblocks the hub before it waits for a sync or a lock. Related syncs are submitted together.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ class GreenFs(Fs):
             sync_all(fds)
 
     def sync_with_directory(self, fd: int, directory: str) -> None:
-        above = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            self.sync_together((fd, above))
+            self.sync_together((fd, directory_fd))
         finally:
-            os.close(above)
+            os.close(directory_fd)
 
     def sync_directory(self, path: str) -> None:
         self.sync_directories((path,))
@@ -63,7 +63,7 @@ class GreenFs(Fs):
 
     @contextmanager
     def _queued(self, lock: AbstractContextManager[None], path: str, timeout_s: float) -> Iterator[None]:
-        """The threads of one process queue for a lock, so that they do not poll for one that another of them holds."""
+        """Queues this process's threads for a lock, so that they do not poll for a file lock that one of them holds."""
         with self._queues_lock:
             queue = self._queues.get(path)
             if queue is None:
@@ -80,7 +80,7 @@ class GreenFs(Fs):
 
 
 class _Queue:
-    """Exists while a thread holds or waits for the lock of its path."""
+    """The in-process lock of one path. It exists only while a thread holds it or waits for it."""
 
     __slots__ = ("lock", "__weakref__")
 

@@ -1,10 +1,10 @@
-"""GuardedDevices: the drives of a server or daemon, where one that is out of service counts as unavailable.
+"""The drives of a server or daemon, where a drive that is out of service counts as unavailable.
 
-Handlers and passes already skip a drive that is not mounted. A drive whose breaker is open (drive_health.py) takes the
-same path, without a system call.
+Handlers and passes already skip a drive that is not mounted. A drive whose circuit breaker is open (drive_health.py) is
+skipped in the same way, without a system call.
 
-The checks of Devices.path() can wait for the drive, so they run in one of its threads. For CHECKED_S afterwards the hub
-only makes sure that the drive's directory is still the same, which a local file system answers from memory.
+The checks of Devices.path() can block on the drive, so they run in one of its threads. For CHECKED_S afterwards, the
+hub verifies only that the drive's directory is unchanged, which a local file system serves from memory.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class GuardedDevices(Devices):
         return self._threads.read_short(device, self._check, device)
 
     def is_in_memory(self, device: str) -> bool:
-        """Whether the hub may call stat() or statvfs() on the drive's directory now."""
+        """Returns whether the hub may call stat() or statvfs() on the drive's directory now."""
         known = self._checked.get(device)
         return known is not None and green.monotonic() < known.until
 

@@ -1,8 +1,8 @@
-"""Waking another native thread without holding the interpreter's lock.
+"""Primitives that wake another native thread without holding the GIL.
 
-A thread that is woken often takes the processor from the one that woke it. If that one still holds the interpreter's
-lock, as it does in SimpleQueue.put() and Lock.release(), the two switch back and forth: six context switches for a job
-and its result. The calls here give the lock up first, and need two.
+A woken thread often preempts the thread that woke it. If that thread still holds the GIL, as it does in
+SimpleQueue.put() and Lock.release(), the two switch back and forth, and a job and its result cost six context switches.
+The calls in this module release the GIL first, and need two.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Mailbox(Generic[T]):
 
 
 class Bell:
-    """One thread waits for it with a timeout; any thread rings it."""
+    """An event that one thread waits for with a timeout, and that any thread can signal."""
 
     def __init__(self) -> None:
         self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
@@ -51,7 +51,7 @@ class Bell:
         os.eventfd_write(self._fd, 1)
 
     def wait(self, timeout_s: float) -> bool:
-        """Whether it has rung since the last wait that returned True."""
+        """Waits up to timeout_s, and returns whether ring() was called since the last wait that returned True."""
         if not self._poll.poll(timeout_s * 1000):
             return False
         os.eventfd_read(self._fd)

@@ -1,6 +1,6 @@
-"""What Linux offers, and `os` and `signal` only where Python was built on a recent system.
+"""Linux system calls that `os` and `signal` provide only if Python was built on a recent system.
 
-conda's Python is built for old kernels and C libraries, and lacks these wherever it runs.
+conda's Python is built for old kernels and C libraries, and lacks these functions wherever it runs.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ _RWF_NOWAIT = 8
 _HAS_READ_FLAGS = hasattr(os, "RWF_NOWAIT")
 _MFD_CLOEXEC = 1
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = ctypes.c_long(424), ctypes.c_long(434)
-"""Numbers of system calls, the same on every architecture: the C library has functions for them only since 2.36."""
+"""These system call numbers are the same on every architecture. glibc has wrappers for them only since 2.36."""
 _NONE = ctypes.c_long(0)
 _PID_MAX = 2**31 - 1
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -23,7 +23,7 @@ class _Iovec(ctypes.Structure):
 
 
 def read_cached(fd: int, buffer: memoryview, offset: int) -> int:
-    """As os.preadv, of what is in the page cache. Raises BlockingIOError rather than wait for the disk."""
+    """Reads like os.preadv, but only from the page cache. Raises BlockingIOError instead of waiting for the disk."""
     if _HAS_READ_FLAGS:
         return os.preadv(fd, [buffer], offset, _RWF_NOWAIT)
     target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
@@ -32,19 +32,19 @@ def read_cached(fd: int, buffer: memoryview, offset: int) -> int:
 
 
 def memfd_create(name: str) -> int:
-    """A file in memory, without a name in any directory; closed by exec."""
+    """Creates an anonymous file in memory, and returns a descriptor that is closed on exec."""
     return _checked(_libc.memfd_create(name.encode(), _MFD_CLOEXEC))
 
 
 def pidfd_open(pid: int) -> int:
-    """A descriptor that means this process, whoever gets its pid later. Raises ProcessLookupError."""
-    if not 0 < pid <= _PID_MAX:  # The kernel would look at its lower bits alone.
+    """Returns a descriptor that refers to a process even if its pid is reused. Raises ProcessLookupError."""
+    if not 0 < pid <= _PID_MAX:  # The kernel would use only the lower bits.
         raise ProcessLookupError(pid)
     return _checked(_libc.syscall(_PIDFD_OPEN, ctypes.c_long(pid), _NONE))
 
 
 def pidfd_send_signal(fd: int, number: int) -> None:
-    """Raises ProcessLookupError, PermissionError."""
+    """Signals the process of a pidfd. Raises ProcessLookupError or PermissionError."""
     _checked(_libc.syscall(_PIDFD_SEND_SIGNAL, ctypes.c_long(fd), ctypes.c_long(number), _NONE, _NONE))
 
 

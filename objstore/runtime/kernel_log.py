@@ -1,8 +1,10 @@
-"""The kernel's log files, the newest lines first, each with the time it says. Reads at most so much of each file.
+"""A reader of kernel log files, which returns the newest lines first and reads at most BYTES_MAX of each file.
 
-Lines begin as syslog writes them (`Nov 21 16:07:20 host kernel: …`, in local time and without a year), in ISO 8601
-(`2026-11-21T16:07:20.123456+00:00 host kernel: …`), or as the kernel's own buffer does (`[12345.678901] …`, since
-boot).
+A line starts with its time in one of three formats:
+
+    Nov 21 16:07:20 host kernel: …                     syslog, in local time and without a year
+    2026-11-21T16:07:20.123456+00:00 host kernel: …    ISO 8601
+    [12345.678901] …                                   the kernel's ring buffer, in seconds since boot
 """
 
 from __future__ import annotations
@@ -23,8 +25,10 @@ _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct",
 
 
 def recent_lines(path: Path, since: datetime, now: datetime, booted: datetime) -> Iterator[str]:
-    """Lines of a file that are no older than `since`, the newest first. A line without a time belongs to the moment of
-    the line below it. All times are aware. Raises OSError."""
+    """Yields the lines of a file that are no older than `since`, newest first. Raises OSError.
+
+    A line without a time takes the time of the line below it. All datetimes must be timezone-aware.
+    """
     at = now
     for line in lines_backwards(path):
         at = time_of(line, now, booted) or at
@@ -34,8 +38,10 @@ def recent_lines(path: Path, since: datetime, now: datetime, booted: datetime) -
 
 
 def time_of(line: str, now: datetime, booted: datetime) -> datetime | None:
-    """What a line says of when it was written; None when it says nothing that can be read. Without a year it is the
-    last time that there was such a date."""
+    """Returns the time at which a line was written, or None if it has no readable time.
+
+    A date without a year means its most recent occurrence.
+    """
     if found := _SYSLOG.match(line):
         month = _MONTHS.index(found[1]) + 1 if found[1] in _MONTHS else 0
         for year in (now.year, now.year - 1):
@@ -63,7 +69,7 @@ def _date(year: int, month: int, day: int, hour: int, minute: int, second: int, 
 
 
 def lines_backwards(path: Path, bytes_max: int = BYTES_MAX) -> Iterator[str]:
-    """The lines of a file, the last one first, of its last bytes_max bytes; longer ones are cut. Raises OSError."""
+    """Yields the lines in the last bytes_max bytes of a file in reverse order, truncating long ones. Raises OSError."""
     with open(path, "rb") as file:
         end = file.seek(0, os.SEEK_END)
         first = max(0, end - bytes_max)

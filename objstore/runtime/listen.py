@@ -1,7 +1,7 @@
-"""Listening sockets: bound by the supervisor before it forks, inherited by its workers, owned by it until it ends.
+"""Listening sockets, which the supervisor binds before it forks and owns until it ends. Its workers inherit them.
 
-SO_REUSEADDR, so that a restart does not wait for old connections to expire; never SO_REUSEPORT, which resets what
-waits in a socket's queue when that socket is closed.
+SO_REUSEADDR is set, so that a restart does not wait for old connections to expire. SO_REUSEPORT is never used, because
+closing such a socket resets the connections in its accept queue.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ BACKLOG = 4096
 
 
 class CannotListen(Exception):
-    """An address cannot be served. `is_taken`: somebody else listens there."""
+    """An address cannot be bound. `is_taken` is True if another process is listening on it."""
 
     def __init__(self, address: Address, error: OSError) -> None:
         self.address = address
         self.is_taken = error.errno == errno.EADDRINUSE
-        self.reason = "somebody else listens there" if self.is_taken else os.strerror(error.errno or 0)
+        self.reason = "the address is already in use" if self.is_taken else os.strerror(error.errno or 0)
         super().__init__(f"{shown(address)}: {self.reason}")
 
 
 def listen(address: Address, backlog: int = BACKLOG) -> socket.socket:
-    """A non-blocking TCP socket that listens on an address. Raises CannotListen."""
+    """Returns a non-blocking TCP socket that listens on an address. Raises CannotListen."""
     host, port = address
     try:
         family = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)[0][0]
@@ -46,7 +46,7 @@ def listen(address: Address, backlog: int = BACKLOG) -> socket.socket:
 
 
 def is_free(address: Address) -> bool:
-    """Whether an address could be listened on at this moment."""
+    """Returns whether an address can be bound at this moment."""
     try:
         listen(address, backlog=1).close()
     except CannotListen:
@@ -55,6 +55,6 @@ def is_free(address: Address) -> bool:
 
 
 def shown(address: Address) -> str:
-    """host:port, with brackets around an IPv6 host."""
+    """Formats an address as host:port, with brackets around an IPv6 host."""
     host, port = address
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -1,6 +1,7 @@
-"""One supervisor per directory: a lock that ends with the process that holds it, however that ends.
+"""The lock that allows only one supervisor per directory. The kernel releases it however its process ends.
 
-A POSIX record lock, because children do not inherit it: a worker that is still dying keeps no successor away.
+It is a POSIX record lock, which children do not inherit. A worker that is still exiting therefore cannot block the next
+supervisor.
 """
 
 from __future__ import annotations
@@ -13,8 +14,11 @@ _NAME = "supervisor.lock"
 
 
 def take(directory: Path) -> int | None:
-    """Hold the directory's lock until the process ends; None when another process holds it. The descriptor must stay
-    open, and the process must open that file nowhere else: closing any descriptor of it would drop the lock."""
+    """Locks the directory until the process ends, and returns the descriptor, or None if another process has the lock.
+
+    The descriptor must stay open. The process must not open the file elsewhere, because closing any descriptor of the
+    file releases the lock.
+    """
     fd = os.open(directory / _NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -25,7 +29,7 @@ def take(directory: Path) -> int | None:
 
 
 def is_held(directory: Path) -> bool:
-    """Whether another process holds the lock."""
+    """Returns whether another process holds the lock."""
     try:
         fd = os.open(directory / _NAME, os.O_RDWR | os.O_CLOEXEC)
     except FileNotFoundError:

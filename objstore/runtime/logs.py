@@ -1,9 +1,9 @@
 """Log files: one line per event, `time level logger pid text key=value …`, rotated by size.
 
 Several processes may append to one file (the workers of a proxy): every line is one write() to a descriptor opened for
-appending, and whoever finds the file too long moves it aside under a lock; the others notice and open the new one.
-There is no queue and no thread: what was logged is in the kernel when the call returns. A line break in a message is
-written as \\n, so that nobody can forge a line.
+appending. The process that finds the file too long rotates it under a lock, and the others then open the new file.
+There is no queue and no thread, so a line has reached the kernel when the call returns. A line break in a message is
+written as \\n, so that a client cannot forge a line.
 """
 
 from __future__ import annotations
@@ -24,8 +24,11 @@ LEVELS = {name: getattr(logging, name) for name in ("DEBUG", "INFO", "WARNING", 
 
 
 class LineRecord(logging.LogRecord):
-    """A record that is a finished line. The library's own asks for the thread, the process' name and the caller too,
-    which costs more than writing it; nobody prints those."""
+    """A log record that holds a finished line.
+
+    The standard LogRecord also looks up the thread, the process name and the caller. That costs more than writing the
+    line, and those fields are never printed.
+    """
 
     def __init__(self, name: str, level: int, line: str) -> None:
         now = time.time()
@@ -48,7 +51,7 @@ class LineRecord(logging.LogRecord):
 
 
 class LineFormatter(logging.Formatter):
-    """2026-11-21T09:10:11.123Z info objstore.proxy 4711 worker started index=0"""
+    """A formatter for lines such as `2026-11-21T09:10:11.123Z info objstore.proxy 4711 worker started index=0`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -64,12 +67,12 @@ class LineFormatter(logging.Formatter):
         )
         if record.exc_info and record.exc_info[0] is not None:
             line += f' traceback="{self.formatException(record.exc_info)}"'
-        # Whatever would be escaped is not printable; of most lines this one look is enough.
+        # Every character that needs escaping is unprintable, so this check is enough for most lines.
         return line if line.isprintable() else _CONTROL.sub(_escaped, line)
 
 
 class RotatedFile(logging.Handler):
-    """Appends to a file that other processes append to as well."""
+    """A handler that appends to a file to which other processes also append."""
 
     def __init__(self, path: Path, size_limit: int = SIZE_LIMIT, kept: int = KEPT) -> None:
         super().__init__()
@@ -84,7 +87,7 @@ class RotatedFile(logging.Handler):
         try:
             line = self.format(record).encode("utf-8", "backslashreplace") + b"\n"
             os.write(self._current(), line)
-        except Exception:  # A full disk must not stop a request; logging's own rule for handlers.
+        except Exception:  # A full drive must not fail a request. This is the logging module's rule for handlers.
             self.handleError(record)
 
     def close(self) -> None:
@@ -94,7 +97,7 @@ class RotatedFile(logging.Handler):
         super().close()
 
     def _current(self) -> int:
-        """The descriptor of the file that stands under the path; looked up at most four times a second."""
+        """Returns a descriptor of the file that is now at the path. The path is checked at most four times a second."""
         now = time.monotonic()
         if self._fd >= 0 and now - self._checked_at < _CHECK_INTERVAL_S:
             return self._fd
@@ -107,11 +110,11 @@ class RotatedFile(logging.Handler):
 
     def _is_current(self) -> bool:
         try:
-            there = os.stat(self._path)
+            on_disk = os.stat(self._path)
         except FileNotFoundError:
             return False
-        ours = os.fstat(self._fd)
-        return (there.st_ino, there.st_dev) == (ours.st_ino, ours.st_dev)
+        opened = os.fstat(self._fd)
+        return (on_disk.st_ino, on_disk.st_dev) == (opened.st_ino, opened.st_dev)
 
     def _reopen(self) -> None:
         fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
@@ -120,7 +123,10 @@ class RotatedFile(logging.Handler):
         self._fd = fd
 
     def _rotate(self) -> None:
-        """file -> file.1 -> … -> file.<kept>, which is lost. The directory is locked: one process does it."""
+        """Renames file to file.1, file.1 to file.2 and so on, which overwrites the old file.<kept>.
+
+        A lock on the directory ensures that only one process rotates the file.
+        """
         lock = os.open(self._path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -138,12 +144,12 @@ class RotatedFile(logging.Handler):
 
 
 def log_to_file(path: Path, level: str = "INFO") -> None:
-    """From now on this process logs to a file, and nowhere else. Called once per process, after fork."""
+    """Sends all further logs of this process to a file, and nowhere else. Called once per process, after the fork."""
     _replace_handlers(RotatedFile(path), level)
 
 
 def log_to_stderr(level: str = "INFO") -> None:
-    """From now on this process logs to its standard error, which a service manager keeps."""
+    """Sends all further logs of this process to its standard error, which a service manager collects."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(LineFormatter())
     _replace_handlers(handler, level)
@@ -157,7 +163,7 @@ def _replace_handlers(handler: logging.Handler, level: str) -> None:
     root.addHandler(handler)
     root.setLevel(LEVELS[level.upper()])
     logging.captureWarnings(True)
-    # A handler that fails says so on stderr only while developing.
+    # Reporting a handler's failure on stderr is useful only during development.
     logging.raiseExceptions = False
 
 

@@ -1,4 +1,4 @@
-"""What the kernel says of this machine: memory, load, sockets, mounts. Linux's /proc (proc(5))."""
+"""The memory, load, sockets and mounts of this host, read from /proc. See proc(5)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ PROC = Path("/proc")
 
 
 def memory(proc: Path = PROC) -> dict[str, str]:
-    """/proc/meminfo: name → value with its unit, e.g. {"MemTotal": "8048 kB"}."""
+    """Returns /proc/meminfo as a mapping of names to values with units, such as {"MemTotal": "8048 kB"}."""
     found = {}
     for line in (proc / "meminfo").read_text().splitlines():
         name, _, value = line.partition(":")
@@ -18,13 +18,16 @@ def memory(proc: Path = PROC) -> dict[str, str]:
 
 
 def load(proc: Path = PROC) -> dict[str, object]:
-    """/proc/loadavg: {"1m", "5m", "15m": floats, "tasks": "running/all", "processes": the last process id}."""
+    """Returns /proc/loadavg: "1m", "5m" and "15m" (floats), "tasks" ("running/all") and "processes" (the last pid)."""
     one, five, fifteen, tasks, last = (proc / "loadavg").read_text().split()[:5]
     return {"1m": float(one), "5m": float(five), "15m": float(fifteen), "tasks": tasks, "processes": int(last)}
 
 
 def sockets(proc: Path = PROC) -> dict[str, int]:
-    """/proc/net/sockstat and sockstat6: TCP sockets in use, orphaned and in TIME_WAIT, and bytes of their buffers."""
+    """Returns the numbers of TCP sockets in use, orphaned and in TIME_WAIT, and the bytes of their buffers.
+
+    The values come from /proc/net/sockstat and /proc/net/sockstat6.
+    """
     found: dict[str, int] = {}
     for file in ("sockstat", "sockstat6"):
         try:
@@ -50,7 +53,7 @@ def uptime_s(proc: Path = PROC) -> float:
 
 
 def mounts(proc: Path = PROC) -> list[tuple[str, str]]:
-    """/proc/mounts: (what is mounted, where), in the order they were made."""
+    """Returns the (source, mount point) pairs of /proc/mounts, in the order in which they were mounted."""
     found = []
     for line in (proc / "mounts").read_text(errors="surrogateescape").splitlines():
         device, where = line.split(" ", 2)[:2]
@@ -59,7 +62,7 @@ def mounts(proc: Path = PROC) -> list[tuple[str, str]]:
 
 
 def _unescaped(text: str) -> str:
-    """The kernel writes blanks and backslashes of a path in octal."""
+    """Decodes the octal escapes that the kernel uses for whitespace and backslashes in a path."""
     for code, plain in (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")):
         text = text.replace(code, plain)
     return text

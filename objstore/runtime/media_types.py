@@ -1,8 +1,9 @@
-"""The media type (Content-Type) of a file by its name, for uploads that do not say theirs.
+"""Guesses the media type (Content-Type) of a file from its name, for uploads that do not specify one.
 
-Used by the proxy and by the command line client. /etc/mime.types and its like have the last word, as in the standard
-library's mimetypes. That module is not asked itself: its built-in types differ between versions of Python, and it takes
-names for URLs, so that some names get a wrong type and "//[a.txt" raises ValueError from Python 3.13 on.
+The proxy and the command line client use this module. /etc/mime.types and similar files take precedence, as in the
+standard library's mimetypes. That module is not used for the lookup, because its built-in types differ between versions
+of Python. It also parses names as URLs, so some names get the wrong type and "//[a.txt" raises ValueError from Python
+3.13 on.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from pathlib import Path
 from posixpath import splitext
 
 _COMPRESSED = frozenset((".Z", ".br", ".bz2", ".gz", ".xz"))
-"""These tell nothing of the type; the ending before them does: a.tar.gz is a tar file."""
+"""These extensions do not determine the type, but the one before them does: a.tar.gz is a tar file."""
 _SHORT = {
     ".svgz": ".svg.gz",
     ".taz": ".tar.gz",
@@ -28,22 +29,22 @@ _SHORT = {
 
 
 def guess_media_type(name: str) -> str | None:
-    """'text/plain' for 'notes.txt'; None for an ending that is unknown."""
+    """Returns the media type of a name, such as 'text/plain' for 'notes.txt', or None for an unknown extension."""
     return guess_among(_system_types(), name)
 
 
 def guess_among(types: dict[str, str], name: str) -> str | None:
-    """types: by ending with its dot."""
-    base, ending = splitext(name)
-    if ending.lower() in _SHORT:
-        base, ending = splitext(base + _SHORT[ending.lower()])
-    if ending in _COMPRESSED:
-        ending = splitext(base)[1]
-    return types.get(ending.lower())
+    """Returns the media type of a name from `types`, whose keys are extensions with their dot."""
+    base, extension = splitext(name)
+    if extension.lower() in _SHORT:
+        base, extension = splitext(base + _SHORT[extension.lower()])
+    if extension in _COMPRESSED:
+        extension = splitext(base)[1]
+    return types.get(extension.lower())
 
 
 def known_types(files: Iterable[str | PathLike[str]]) -> dict[str, str]:
-    """The built-in types, replaced and completed by files like /etc/mime.types in their order; some may be missing."""
+    """Returns the built-in types, overridden in order by files such as /etc/mime.types. Missing files are skipped."""
     types = _types(_BUILT_IN)
     for file in files:
         with suppress(OSError):
@@ -57,9 +58,9 @@ def _system_types() -> dict[str, str]:
 
 
 def _types(text: str) -> dict[str, str]:
-    """text: lines of a type and its endings, without their dots; # begins a comment."""
+    """Parses lines that each hold a type and its extensions without dots. A # starts a comment."""
     lines = (line.partition("#")[0].split() for line in text.splitlines())
-    return {f".{ending}": words[0] for words in lines for ending in words[1:]}
+    return {f".{extension}": words[0] for words in lines for extension in words[1:]}
 
 
 _BUILT_IN = """

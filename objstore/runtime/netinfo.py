@@ -1,7 +1,8 @@
-"""The IP addresses of this host: how a daemon finds which ring devices are its own. The only importer of netifaces.
+"""The IP addresses of this host, by which a daemon finds its own drives in a ring.
 
-netifaces is optional (it has no wheels). Without it the kernel is asked: SIOCGIFADDR per interface for IPv4,
-/proc/net/if_inet6 for IPv6; an interface's second IPv4 address is then not seen.
+This is the only module that imports netifaces, which is optional because it has no wheels. Without it, the addresses
+come from the kernel: SIOCGIFADDR on each interface for IPv4, and /proc/net/if_inet6 for IPv6. The second IPv4 address
+of an interface is then not found.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _ANY = ("0.0.0.0", "::")
 
 
 def local_addresses(bind_ip: str = "") -> frozenset[str]:
-    """Addresses of all interfaces, IPv6 ones in short form; only bind_ip when that names one address."""
+    """Returns the addresses of all interfaces (IPv6 in short form), or only bind_ip if it is a specific address."""
     if bind_ip and bind_ip not in _ANY:
         return frozenset({bind_ip})
     found = _from_netifaces() if netifaces is not None else _from_kernel()
@@ -49,11 +50,11 @@ def _ipv4() -> list[str]:
         for _, name in socket.if_nameindex():
             request = struct.pack("256s", name.encode()[:15])
             try:
-                answer = fcntl.ioctl(sock.fileno(), _SIOCGIFADDR, request)
+                result = fcntl.ioctl(sock.fileno(), _SIOCGIFADDR, request)
             except OSError:
-                # An interface without an IPv4 address.
+                # The interface has no IPv4 address.
                 continue
-            found.append(socket.inet_ntoa(answer[20:24]))
+            found.append(socket.inet_ntoa(result[20:24]))
     return found
 
 

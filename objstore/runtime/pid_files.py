@@ -1,10 +1,10 @@
-"""Pid files: one process each, and whether it still is the one that was started.
+"""Pid files, and the check that a pid still belongs to the process that was started.
 
-    <run dir>/<server>.pid             of the only configuration of a server
-    <run dir>/<server>/<number>.pid    of the configuration <server's directory>/<number>.conf
+    <run dir>/<server>.pid             for the only configuration of a server
+    <run dir>/<server>/<number>.pid    for the configuration <server's directory>/<number>.conf
 
-A file holds the pid of the process that supervises the others. It proves nothing: after a reboot another process may
-have that pid. So a process counts only when its command line names the server and its configuration.
+A file holds the pid of the process that supervises the others. After a reboot, another process may have that pid. A
+process is therefore accepted only if its command line names the server and its configuration.
 """
 
 from __future__ import annotations
@@ -20,20 +20,24 @@ from objstore.runtime.process_table import ONCE, TITLE, OurProcess, look, send_i
 
 @dataclass(frozen=True, slots=True)
 class PidFile:
-    """server: as in titles, object-server. conf: the file or directory it was started with."""
+    """The pid file of one server.
+
+    server: The server's name as it appears in process titles, such as object-server.
+    conf: The configuration file or directory that the server was started with.
+    """
 
     path: Path
     server: str
     conf: Path
 
     def process(self) -> OurProcess | None:
-        """The process that runs; None when there is no file, or it is not ours."""
+        """Returns the running process, or None if there is no file or its pid does not belong to this server."""
         pid = _pid_in(self.path)
         found = look(pid) if pid else None
         return found if found is not None and self._is_ours(found) else None
 
     def write(self, pid: int) -> None:
-        """Raises OSError."""
+        """Writes the file atomically. Raises OSError."""
         self.path.parent.mkdir(parents=True, exist_ok=True)
         temporary = self.path.with_name(f".{self.path.name}.new")
         temporary.write_text(f"{pid}\n")
@@ -43,14 +47,14 @@ class PidFile:
         self.path.unlink(missing_ok=True)
 
     def send(self, number: signal.Signals) -> bool:
-        """Signal the process, if it still is ours. Raises PermissionError."""
+        """Signals the process if the pid still belongs to this server. Raises PermissionError."""
         pid = _pid_in(self.path)
         return pid > 0 and send_if(pid, number, self._is_ours)
 
     def _is_ours(self, process: OurProcess) -> bool:
         if process.role:
             return process.title.removesuffix(ONCE) == f"{TITLE} {self.server} - {self.conf}"
-        # It has not set its title yet: as it was started.
+        # The process has not set its title yet, so it still has its original command line.
         arguments = set(process.arguments)
         is_command = arguments.issuperset(command_of(self.server)) or module_of(self.server) in arguments
         return is_command and str(self.conf) in arguments
@@ -67,7 +71,7 @@ def module_of(server: str) -> str:
 
 
 def pids_in(directory: Path) -> Iterator[int]:
-    """The pids in all pid files below a run directory."""
+    """Yields the pids in all pid files below a run directory."""
     for path in (*directory.glob("*.pid"), *directory.glob("*/*.pid")):
         pid = _pid_in(path)
         if pid:
@@ -75,7 +79,7 @@ def pids_in(directory: Path) -> Iterator[int]:
 
 
 def _pid_in(path: Path) -> int:
-    """0 when there is no file or no pid in it."""
+    """Returns the pid in a file, or 0 if the file is missing or holds no pid."""
     try:
         text = path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeError):

@@ -1,7 +1,7 @@
-"""How much of the processor and the disks a process gets when others want them, too.
+"""CPU and I/O priorities of a process.
 
-Both belong to a thread and are inherited by those that it starts, and by its children (rsync): they are taken first of
-all, before there are any. Source: setpriority(2), ioprio_set(2).
+Both priorities belong to a thread, and are inherited by the threads and child processes (rsync) that it starts. They
+must therefore be set before any of those exist. See setpriority(2) and ioprio_set(2).
 """
 
 from __future__ import annotations
@@ -22,8 +22,12 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 @dataclass(frozen=True, slots=True)
 class Priority:
-    """niceness: -20 to 19. io_class: 1 real time, 2 best effort, 3 idle. io_level: 0 to 7, the first to the last of
-    its class. None: nothing is said about it."""
+    """A CPU and I/O priority. A field that is None is not configured.
+
+    niceness: From -20 to 19.
+    io_class: 1 for real time, 2 for best effort, 3 for idle.
+    io_level: From 0 (highest) to 7 (lowest) within the class.
+    """
 
     niceness: int | None = None
     io_class: int | None = None
@@ -31,13 +35,18 @@ class Priority:
 
 
 BACKGROUND = Priority(5, BEST_EFFORT, 6)
-"""Who answers clients gets three times as much of a busy processor: the kernel's weights are 1024 and 335. The daemons'
-units say the same (config/units.py)."""
+"""The default for daemons. On a busy CPU, servers get three times as much time as daemons (the kernel's weights are
+1024 and 335). The systemd units of the daemons use the same values (config/units.py)."""
 
 
 def background(configured: Sequence[Priority], niceness: int) -> Priority:
-    """Of a process of daemons that were told these. niceness: what it was started with, which nobody lowers unasked.
-    Where they differ the most urgent counts; what one was not told is as in BACKGROUND."""
+    """Returns the priority of a process that runs several daemons.
+
+    The most urgent of the daemons' priorities applies. Values that a daemon does not configure come from BACKGROUND.
+
+    configured: The priority of each daemon.
+    niceness: The niceness that the process started with. It is lowered only if a daemon configures a niceness.
+    """
     least, io_class, io_level = BACKGROUND.niceness, BACKGROUND.io_class, BACKGROUND.io_level
     assert least is not None and io_class is not None and io_level is not None
     if any(each.niceness is not None for each in configured):
@@ -49,20 +58,26 @@ def background(configured: Sequence[Priority], niceness: int) -> Priority:
 
 
 def give_way(configured: Sequence[Priority] = ()) -> list[str]:
-    """Let those who answer clients go first, if nobody was told otherwise. As take()."""
+    """Lowers this process's priority below the servers', unless configured otherwise.
+
+    Returns as set_priority() does.
+    """
     return take(background(configured, os.getpriority(os.PRIO_PROCESS, 0)))
 
 
 def take(wanted: Priority) -> list[str]:
-    """For this thread and what it starts from now on. Returns what the kernel refused, for the log: work goes on."""
+    """Sets the priority of this thread and of everything that it starts from now on.
+
+    Returns a message for the log for each setting that the kernel refused. A refusal is not fatal.
+    """
     problems = []
     if wanted.niceness is not None:
         try:
             os.setpriority(os.PRIO_PROCESS, 0, wanted.niceness)
         except OSError as error:
             problems.append(
-                f"nice_priority = {wanted.niceness}: {error.strerror}; only root may go below what a process was "
-                "started with, or Nice= of its systemd unit"
+                f"nice_priority = {wanted.niceness}: {error.strerror}; only root may lower the niceness that a process "
+                "started with; set Nice= in its systemd unit instead"
             )
     if wanted.io_class is not None or wanted.io_level is not None:
         problem = _set_io(wanted.io_class or BEST_EFFORT, NORMAL_LEVEL if wanted.io_level is None else wanted.io_level)
@@ -71,7 +86,10 @@ def take(wanted: Priority) -> list[str]:
 
 
 def _set_io(io_class: int, level: int) -> str:
-    """Why not; "" when it is done. A machine whose call we do not know has no problem: its disks do without."""
+    """Sets the I/O priority, and returns an error message, or "" on success.
+
+    Does nothing on an architecture whose system call number is unknown.
+    """
     number = _IOPRIO_SET.get(platform.machine())
     value = io_class << _CLASS_SHIFT | (0 if io_class == IDLE else level)
     if number is None or _libc.syscall(number, _WHO_PROCESS, 0, value) == 0:

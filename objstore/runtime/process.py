@@ -1,6 +1,6 @@
-"""This process as the kernel sees it: its title, its limits, who it dies with, and how it tells systemd it is ready.
+"""Control of the current process: its title, user and limits, forking, and notifications to systemd.
 
-The only importer of setproctitle.
+This is the only module that imports setproctitle.
 """
 
 from __future__ import annotations
@@ -23,28 +23,28 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 class CannotBecome(Exception):
     def __init__(self, user: str, reason: str) -> None:
-        super().__init__(f"user {user!r}: cannot become it ({reason})")
+        super().__init__(f"cannot switch to user {user!r} ({reason})")
 
 
 def set_title(role: str, node: str, directory: str) -> None:
-    """Make `ps` show this process as: objstore <role> <node> <DIR>."""
+    """Makes `ps` show this process as "objstore <role> <node> <DIR>"."""
     setproctitle(f"objstore {role} {node} {directory}")
 
 
 def die_with_parent(parent_pid: int) -> None:
-    """Have the kernel kill this process when its parent ends, however it ends. Called by a child right after fork."""
+    """Makes the kernel kill this process when its parent ends for any reason. A child calls this right after fork."""
     if _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0) != 0:
         code = ctypes.get_errno()
         raise OSError(code, os.strerror(code))
     if os.getppid() != parent_pid:
-        # It died between fork and prctl: no signal will come.
+        # The parent died between fork and prctl, so no signal will arrive.
         os._exit(1)
 
 
 def fork() -> int:
-    """os.fork() without eventlet's warning at every fork: ours happen before a hub exists.
+    """Calls os.fork() without eventlet's warning, which does not apply because no hub exists yet.
 
-    Python's own warning, of a process that has threads (3.12 and later), stays: such a fork would be a mistake.
+    Python's own warning about forking a process with threads (3.12 and later) remains, because that would be a bug.
     """
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Using fork", DeprecationWarning)
@@ -52,7 +52,7 @@ def fork() -> int:
 
 
 def raise_descriptor_limit() -> int:
-    """Allow as many open files as the hard limit does; returns that number."""
+    """Raises the limit on open files to the hard limit, and returns that number."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != hard:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -60,7 +60,7 @@ def raise_descriptor_limit() -> int:
 
 
 def become(user: str) -> None:
-    """Give up root for a user and its groups, for good. Raises CannotBecome; the environment follows."""
+    """Permanently switches from root to a user and its groups, and sets HOME. Raises CannotDropPrivileges."""
     try:
         entry = pwd.getpwnam(user)
         os.initgroups(user, entry.pw_gid)
@@ -69,12 +69,12 @@ def become(user: str) -> None:
     except (KeyError, PermissionError) as error:
         raise CannotBecome(user, str(error)) from None
     os.environ["HOME"] = entry.pw_dir
-    # The kernel forgets it when the user changes: a core dump would otherwise not be possible any more.
+    # The kernel clears this flag when the user changes, which would disable core dumps.
     _libc.prctl(_PR_SET_DUMPABLE, 1)
 
 
 def release_memory() -> None:
-    """Give freed memory back to the kernel: the C library keeps it for itself, and a crowd leaves much of it."""
+    """Returns freed memory to the kernel. The C library retains it otherwise, and a burst of clients leaves a lot."""
     gc.collect()
     trim = getattr(_libc, "malloc_trim", None)
     if trim is not None:
@@ -82,9 +82,9 @@ def release_memory() -> None:
 
 
 def notify_systemd(state: str) -> None:
-    """Send READY=1, RELOADING=1 or STOPPING=1 to the service manager; nothing happens when there is none.
+    """Sends READY=1, RELOADING=1 or STOPPING=1 to the service manager, if there is one. See sd_notify(3).
 
-    Source: sd_notify(3). A manager that cannot be reached is no reason to stop serving.
+    Errors are ignored, because an unreachable service manager is no reason to stop serving.
     """
     path = os.environ.get("NOTIFY_SOCKET", "")
     if not path:
@@ -98,8 +98,10 @@ def notify_systemd(state: str) -> None:
 
 
 def watchdog_interval_s() -> float | None:
-    """How often the service manager wants to hear WATCHDOG=1, in half; None when it does not. Source:
-    sd_watchdog_enabled(3); WATCHDOG_PID is left aside, because it is our children that know whether they live."""
+    """Returns half of the service manager's watchdog timeout, or None if it does not expect WATCHDOG=1.
+
+    See sd_watchdog_enabled(3). WATCHDOG_PID is ignored, because only the children know whether they are responsive.
+    """
     text = os.environ.get("WATCHDOG_USEC", "")
     if not (text.isascii() and text.isdigit()) or not int(text) or not os.environ.get("NOTIFY_SOCKET"):
         return None

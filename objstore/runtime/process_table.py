@@ -1,7 +1,7 @@
-"""The processes of this machine that are ours, told by their titles: objstore <role> <node> <file or directory>.
+"""The objstore processes on this host, recognized by their titles: objstore <role> <node> <file or directory>.
 
-Read from /proc. A pid says little: by the time one acts on it another process may have it. So whoever wants to send a
-signal holds the process by a pidfd first, looks at it then, and signals that (send_if).
+The table is read from /proc. A pid can be reused before the caller acts on it. To send a signal, send_if() therefore
+opens a pidfd first, then verifies the process, and then signals through the pidfd.
 """
 
 from __future__ import annotations
@@ -16,15 +16,19 @@ from objstore.runtime import kernel
 
 TITLE = "objstore"
 ONCE = " once"
-"""How the title of a daemon ends that makes a single pass."""
+"""The end of the title of a daemon that runs a single pass."""
 _PROC = Path("/proc")
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True, slots=True)
 class OurProcess:
-    """age_s: since it was started. arguments: of its command line, as ps shows them; a process that has set its title
-    has that as the only one. unit: the systemd service it runs in, "" for none."""
+    """One process, as /proc describes it.
+
+    age_s: The time since the process started.
+    arguments: Its command line, as ps shows it. If the process has set its title, the title is the only argument.
+    unit: The systemd service that it runs in, or "" for none.
+    """
 
     pid: int
     parent_pid: int
@@ -38,13 +42,13 @@ class OurProcess:
 
     @property
     def role(self) -> str:
-        """object-server, object-updater, supervisor, …; "" for a process that has not set its title yet."""
+        """The role, such as object-server or supervisor, or "" if the process has not set its title yet."""
         words = self.title.split(" ")
         return words[1] if words[0] == TITLE and len(words) > 1 else ""
 
 
 def look(pid: int, proc: Path = _PROC) -> OurProcess | None:
-    """A process as it is now, ours or not; None when there is none, or it has ended and waits for its parent."""
+    """Returns the current state of any process, or None if it does not exist or is a zombie."""
     try:
         fields = (proc / str(pid) / "stat").read_text(errors="replace").rpartition(")")[2].split()
         words = (proc / str(pid) / "cmdline").read_bytes().decode("utf-8", "replace").rstrip("\0 ").split("\0")
@@ -57,7 +61,7 @@ def look(pid: int, proc: Path = _PROC) -> OurProcess | None:
 
 
 def _unit_of(pid: int, proc: Path) -> str:
-    """The systemd service of a process, "" for none, or where nobody tells."""
+    """Returns the systemd service of a process, or "" if it has none or its cgroup cannot be read."""
     try:
         lines = (proc / str(pid) / "cgroup").read_text(errors="replace").split()
     except OSError:
@@ -66,13 +70,13 @@ def _unit_of(pid: int, proc: Path) -> str:
 
 
 def ours(proc: Path = _PROC) -> list[OurProcess]:
-    """All processes with our title, the oldest first."""
+    """Returns all processes that have an objstore title, oldest first."""
     found = [look(int(entry.name), proc) for entry in proc.iterdir() if entry.name.isdecimal()]
     return sorted((each for each in found if each is not None and each.role), key=lambda each: -each.age_s)
 
 
 def root_of(one: OurProcess, by_pid: Mapping[int, OurProcess]) -> OurProcess:
-    """The process of ours that a process descends from: itself, or the first whose parent is not ours."""
+    """Returns the topmost objstore ancestor of a process, which may be the process itself."""
     seen: set[int] = set()
     while one.parent_pid in by_pid and one.pid not in seen:
         seen.add(one.pid)
@@ -81,8 +85,10 @@ def root_of(one: OurProcess, by_pid: Mapping[int, OurProcess]) -> OurProcess:
 
 
 def send_if(pid: int, number: signal.Signals, is_meant: Callable[[OurProcess], bool]) -> bool:
-    """Send a signal to a process, if it is still the one that is meant. False when it is gone, or another. Raises
-    PermissionError."""
+    """Sends a signal to a process if is_meant() accepts it. Raises PermissionError.
+
+    Returns False if the process has exited, or if the pid now belongs to another process.
+    """
     try:
         fd = kernel.pidfd_open(pid)
     except ProcessLookupError:

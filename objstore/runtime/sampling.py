@@ -1,14 +1,16 @@
-"""What a process spends its processor time on, by looking at it every few milliseconds of that time.
+"""A sampling profiler, which records the stack every few milliseconds of CPU time.
 
-    with Sampling(interval_s=0.005) as sampling:
+    with SamplingProfiler(interval_s=0.005) as profiler:
         green.sleep(10)
-    sampling.stats()    # a pstats.Stats: sort it, print it, dump it for other viewers
+    profiler.stats()    # a pstats.Stats: sort it, print it, or dump it for other viewers
 
-SIGPROF comes after every interval of processor time (of all threads) and interrupts whatever Python code the main
-thread runs; its stack is counted. A tracing profiler (cProfile) was rejected: it follows calls and returns of the whole
-thread, so that green threads, which switch in the middle of calls, put their time on each other's account, and it makes
-everything several times slower while it runs. Here a call count is a count of samples. C code counts for the function
-that called it. One at a time in a process, in its main thread.
+SIGPROF arrives after every interval of CPU time, summed over all threads. It interrupts the Python code in the main
+thread, whose stack is then counted. A call count in the result is therefore a count of samples. Time in C code is
+attributed to the calling function. A process can run only one profiler at a time, in its main thread.
+
+A tracing profiler (cProfile) was rejected. It follows the calls and returns of the whole native thread, so green
+threads that switch in the middle of a call are charged for each other's time. It also makes everything several times
+slower.
 """
 
 from __future__ import annotations
@@ -24,16 +26,16 @@ _FUNCTIONS_MAX = 20_000
 _DEPTH_MAX = 500
 
 Function = tuple[str, int, str]
-"""File, first line, name: as pstats has it."""
+"""The file, first line and name of a function, as in pstats."""
 
 
 Times = tuple[int, int, float, float]
-"""Calls without and with recursion, own and cumulative seconds."""
+"""The call counts without and with recursion, and the own and cumulative time in seconds."""
 Row = tuple[int, int, float, float, dict[Function, Times]]
 
 
 class AlreadySampling(Exception):
-    """Another Sampling runs in this process."""
+    """Another profiler is already running in this process."""
 
 
 class _Table:
@@ -43,11 +45,16 @@ class _Table:
         self.stats = stats
 
     def create_stats(self) -> None:
-        """They are there."""
+        """Does nothing, because the statistics already exist."""
 
 
 class _Entry:
-    """samples: in which the function was on the stack; own: at its top. callers: the same, by who called it."""
+    """The samples of one function.
+
+    samples: The number of samples in which the function was on the stack.
+    own: The number of samples in which it was at the top of the stack.
+    callers: The same two counts for each caller.
+    """
 
     __slots__ = ("samples", "own", "callers")
 
@@ -67,7 +74,7 @@ class Sampling:
         self.sample_count = 0
 
     def __enter__(self) -> Sampling:
-        """Raises AlreadySampling."""
+        """Starts sampling. Raises AlreadySampling."""
         if Sampling._running is not None:
             raise AlreadySampling
         Sampling._running = self
@@ -79,12 +86,12 @@ class Sampling:
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         signal.setitimer(signal.ITIMER_PROF, 0)
-        # A signal that is under way must not end the process, which is what it does by default.
+        # The default action of SIGPROF ends the process, so a signal that is still pending must be ignored.
         signal.signal(signal.SIGPROF, self._previous if callable(self._previous) else signal.SIG_IGN)
         Sampling._running = None
 
     def count(self, frame: FrameType | None) -> None:
-        """One sample: of this frame and all that called it."""
+        """Records one sample of a frame and all its callers."""
         self.sample_count += 1
         stack = list(_functions(frame))
         for depth, function in enumerate(stack):
@@ -96,7 +103,7 @@ class Sampling:
             is_top = depth == 0
             entry.own += is_top
             if function in stack[:depth]:
-                continue  # Called by itself: its time is counted once.
+                continue  # The time of a recursive function is counted once.
             entry.samples += 1
             if depth + 1 < len(stack):
                 counts = entry.callers.setdefault(stack[depth + 1], [0, 0])
@@ -105,13 +112,13 @@ class Sampling:
 
     @property
     def rows(self) -> dict[Function, Row]:
-        """Times are samples times the interval."""
+        """The statistics of each function. A time is the number of samples multiplied by the interval."""
         return {function: self._row(entry) for function, entry in self._entries.items()}
 
     def stats(self) -> pstats.Stats:
-        """The same, to be sorted, printed or dumped."""
+        """Returns the statistics as an object that can be sorted, printed or dumped."""
         rows = self.rows
-        # pstats refuses an empty table; its type names cProfile's class, but all it asks for is `stats`.
+        # pstats rejects an empty table. Its annotation requires cProfile's class, but any object with `stats` works.
         table: Any = _Table(rows) if rows else None
         return pstats.Stats(table)
 

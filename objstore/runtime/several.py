@@ -1,4 +1,4 @@
-"""The same question about many things, some at a time: a bounded crew of green threads over a list."""
+"""A concurrent map over a list, run by a bounded number of green threads."""
 
 from __future__ import annotations
 
@@ -13,33 +13,33 @@ R = TypeVar("R")
 
 
 def several(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R]:
-    """function(item) of every item, in their order; at most `most` run at once.
+    """Returns function(item) for every item, in the order of the items. At most `most` calls run at a time.
 
-    Raises the first error that a call raised; what has not begun by then never does. Nothing runs on when this returns
-    or is killed.
+    Raises the first error that a call raised. Calls that have not started by then are skipped. No call is still running
+    when this function returns or its caller is killed.
     """
     results: list[R | None] = [None] * len(items)
     pending = iter(range(len(items)))
     errors: list[BaseException] = []
 
     def work() -> None:
-        turns = Turns()
+        time_slice = Turns()
         for index in pending:
             try:
                 results[index] = function(items[index])
-            except Exception as error:  # The boundary of a job: told to whoever gave it.
+            except Exception as error:  # The job boundary: the error is raised in the caller.
                 errors.append(error)
-            # A call that is refused at once, by a policy for example, never waits and so never yields.
-            turns.give()
+            # A call that is rejected immediately, for example by a policy, never waits and therefore never yields.
+            time_slice.give()
             if errors:
                 return
 
-    crew = [green.spawn(work) for _ in range(min(most, len(items)))]
+    workers = [green.spawn(work) for _ in range(min(most, len(items)))]
     try:
-        for task in crew:
+        for task in workers:
             task.join()
     finally:
-        for task in crew:
+        for task in workers:
             if not task.is_done:
                 task.kill()
     if errors:

@@ -1,4 +1,4 @@
-"""One question for all who ask the same at once: the first asks, the others wait for its answer."""
+"""Request coalescing: of concurrent calls with the same key, the first does the work and the rest share its result."""
 
 from __future__ import annotations
 
@@ -11,29 +11,32 @@ T = TypeVar("T")
 
 
 class GivenUp(Exception):
-    """Whoever asked for all was killed. Nothing is known of the answer."""
+    """The green thread that made the shared call was killed, so the result is unknown."""
 
 
 class SingleFlight(Generic[T]):
-    """Questions that are being asked, by key. Used by green threads of one process."""
+    """The calls in flight, by key. The green threads of one process share an instance."""
 
     def __init__(self) -> None:
-        self._asked: dict[str, green.Future] = {}
+        self._in_flight: dict[str, green.Future] = {}
 
     def run(self, key: str, ask: Callable[[], T]) -> T:
-        """What ask() returns or raises, asked here or by whoever was first. Raises GivenUp."""
-        asked = self._asked.get(key)
-        if asked is not None:
-            found: T = asked.wait()
+        """Returns the result of ask() or raises its error. Joins a call that is already in flight for the same key.
+
+        Raises FlightAborted if the green thread that made that call is killed.
+        """
+        in_flight = self._in_flight.get(key)
+        if in_flight is not None:
+            found: T = in_flight.wait()
             return found
-        self._asked[key] = future = green.Future()
+        self._in_flight[key] = future = green.Future()
         try:
-            answer = ask()
+            result = ask()
         except BaseException as error:
-            # A green thread that is killed here takes nobody along.
+            # Killing this green thread must not kill the waiters too.
             future.fail(error if isinstance(error, Exception) else GivenUp(key))
             raise
         finally:
-            del self._asked[key]
-        future.set(answer)
-        return answer
+            del self._in_flight[key]
+        future.set(result)
+        return result

@@ -1,15 +1,16 @@
-"""One parent, many children: forks every Program, restarts what dies, and leaves nothing behind.
+"""The supervisor: a parent process that forks every Program, restarts those that die, and leaves no process behind.
 
-The parent imports everything, collects and freezes the heap, then forks; pages it never writes again stay shared. It
-owns the listening sockets and has no hub: one selector waits for signals, the control socket and the children's first
-word.
+The parent imports everything, collects and freezes the heap, and then forks, so that unmodified pages stay shared. It
+owns the listening sockets and has no hub. One selector waits for signals, the control socket and the readiness message
+of each child.
 
-A process is, in this order:
-    starting -> ready -> (draining) -> gone        told to stop, by us
-    starting | ready -> waiting -> starting        died by itself: started again after a pause that grows
-    ready -> held                                  stop-node: not started again until start-node; its sockets are closed
+A child passes through these states:
 
-Whatever way the parent ends, the kernel kills its children (PR_SET_PDEATHSIG).
+    starting -> ready -> (draining) -> gone        the supervisor asked it to stop
+    starting | ready -> waiting -> starting        it died, and is restarted with exponential backoff
+    ready -> held                                  stop-node: it stays down, with its sockets closed, until start-node
+
+However the parent ends, the kernel kills its children (PR_SET_PDEATHSIG).
 """
 
 from __future__ import annotations
@@ -32,19 +33,19 @@ from objstore.runtime.control import ControlServer, Message
 from objstore.runtime.listen import Address, CannotListen, listen
 from objstore.runtime.worker import EX_CONFIG, REFUSAL, REFUSAL_BYTES, Program, Worker
 
-# A process that lived this long is started again at once; one that did not waits, twice as long each time.
+# A process that lived this long is restarted immediately. Otherwise the delay doubles with each restart.
 _STEADY_S = 5.0
 _PAUSE_FIRST_S = 0.1
 _PAUSE_MAX_S = 5.0
 _KILL_MARGIN_S = 0.2
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 _SIGNAL_NAMES = {each.value: each.name for each in signal.Signals}
-"""Most real-time signals have none."""
+"""Most real-time signals have no name."""
 _log = logging.getLogger("objstore.supervisor")
 
 
 class CannotStart(Exception):
-    """The programs cannot be planned or bound. `lines`: one problem each, for a human."""
+    """The programs cannot be planned, or their addresses cannot be bound. `lines` has one message per problem."""
 
     def __init__(self, lines: Sequence[str]) -> None:
         super().__init__("\n".join(lines))
@@ -53,7 +54,7 @@ class CannotStart(Exception):
 
 @dataclass(slots=True)
 class _Child:
-    """A program's place. While it drains after a reload, its successor has a place of its own."""
+    """The state of one program's process. After a reload, the draining process and its successor each have one."""
 
     program: Program
     state: str = "starting"
@@ -69,10 +70,15 @@ class _Child:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """title: shown in ps after role and node. grace_s: from SIGTERM to SIGKILL when everything or a node stops;
-    reload_grace_s: when a process was only replaced. run_directory: of the control socket, where there is one.
-    hangup_stops: SIGHUP ends everything (the terminal was closed) instead of reloading. user: whom to become when
-    everything listens; '' stays who it is."""
+    """The options of a Supervisor.
+
+    title: The text that ps shows after the role and the node.
+    grace_s: The time from SIGTERM to SIGKILL when the supervisor or a node stops.
+    reload_grace_s: The same time for a process that a reload has replaced.
+    run_directory: The directory of the control socket, or None for no socket.
+    hangup_stops: Whether SIGHUP (a closed terminal) stops everything instead of reloading.
+    user: The user to switch to after the sockets are bound, or '' to keep the current user.
+    """
 
     title: str
     grace_s: float = 1.5
@@ -83,11 +89,14 @@ class Options:
 
 
 class Supervisor:
-    """Runs the programs that plan() returns until it is told to stop. plan() is called again at every reload, and
-    raises CannotStart when the configuration is wrong: at a reload the old programs then stay.
+    """The parent process that runs programs until it is asked to stop.
 
-    say(text): one line for the terminal. on_ready(): called once, when all programs serve. on_fork(program): called in
-    every child before its program runs."""
+    plan: Returns the programs, and is called again on every reload. It raises CannotStart if the configuration is
+    invalid. During a reload, the old programs then keep running.
+    say: Prints one line on the terminal.
+    on_ready: Called once, when all programs are serving.
+    on_fork: Called in every child before its program runs.
+    """
 
     def __init__(
         self,
@@ -111,8 +120,8 @@ class Supervisor:
         self._refusal: tuple[str, ...] = ()
         self._signal_fds: tuple[int, ...] = ()
         directory = options.run_directory
-        self._control = ControlServer(directory, self._answer) if directory is not None else None
-        self._answers: dict[str, Callable[[Message], Message]] = {
+        self._control = ControlServer(directory, self._respond) if directory is not None else None
+        self._handlers: dict[str, Callable[[Message], Message]] = {
             "status": self._status,
             "stop": self._stop_by_message,
             "reload": self._reload_by_message,
@@ -121,8 +130,11 @@ class Supervisor:
         }
 
     def run(self) -> int:
-        """Start everything and stay until the end; returns an exit code. Raises CannotStart when a program
-        cannot be planned, bound, or refuses its configuration at the first start; then nothing runs."""
+        """Starts all programs, supervises them until they have stopped, and returns an exit code.
+
+        Raises CannotStart if a program cannot be planned or bound, or rejects its configuration at the first start. No
+        process is left running in that case.
+        """
         process.raise_descriptor_limit()
         programs = list(self._plan())
         self._bind(programs)
@@ -163,9 +175,9 @@ class Supervisor:
                     child.kill_at = float("inf")
 
     def _next_deadline_s(self) -> float | None:
-        moments = [child.start_at for child in self._children if child.state == "waiting"]
-        moments += [child.kill_at for child in self._children if child.kill_at != float("inf")]
-        return max(0.0, min(moments) - time.monotonic()) if moments else None
+        deadlines = [child.start_at for child in self._children if child.state == "waiting"]
+        deadlines += [child.kill_at for child in self._children if child.kill_at != float("inf")]
+        return max(0.0, min(deadlines) - time.monotonic()) if deadlines else None
 
     def _catch_signals(self) -> None:
         read_fd, write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -188,11 +200,11 @@ class Supervisor:
     # Starting
 
     def _bind(self, programs: Sequence[Program]) -> None:
-        """Listen on every address the programs need and have not got. Raises CannotStart; then nothing was opened."""
-        wanted = {address for program in programs for address in program.addresses}
+        """Listens on every address of the programs that is not bound yet. On CannotStart, no new socket stays open."""
+        needed = {address for program in programs for address in program.addresses}
         opened: dict[Address, socket.socket] = {}
         lines = []
-        for address in sorted(wanted - self._sockets.keys()):
+        for address in sorted(needed - self._sockets.keys()):
             program = next(program for program in programs if address in program.addresses)
             try:
                 opened[address] = listen(address, program.backlog)
@@ -210,7 +222,7 @@ class Supervisor:
         parent_pid = os.getpid()
         sys.stdout.flush()
         sys.stderr.flush()
-        # Until the child has handlers of its own, a signal to it would be written into the parent's pipe.
+        # Until the child has its own handlers, a signal to it would be written to the parent's wakeup pipe.
         signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
         pid = process.fork()
         if pid == 0:
@@ -223,14 +235,14 @@ class Supervisor:
         self._selector.register(read_fd, selectors.EVENT_READ, lambda: self._read_from(child))
 
     def _run_child(self, program: Program, parent_pid: int, ready_fd: int) -> None:
-        """Everything a child does; it never returns into the parent's code."""
+        """Runs the program in the child process. Never returns into the parent's code."""
         code, worker = 1, None
         try:
             process.die_with_parent(parent_pid)
             process.set_title(program.role, program.node, self._options.title)
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-            sockets = self._close_what_is_not_mine(program)
-            # When everything stops, SIGKILL comes before that.
+            sockets = self._close_inherited_descriptors(program)
+            # The child gets the longer period. On a full stop, the parent's SIGKILL arrives earlier.
             grace_s = max(self._options.grace_s, self._options.reload_grace_s)
             worker = Worker(program, sockets, grace_s, ready_fd)
             worker.listen_for_stop()
@@ -246,15 +258,15 @@ class Supervisor:
                 worker.refuse(error.lines)
         except SystemExit as error:
             code = error.code if isinstance(error.code, int) else 1
-        except BaseException:  # The process boundary: log it and end; the parent starts another.
+        except BaseException:  # The process boundary: log the error and exit. The parent restarts the program.
             _log.exception("died process=%s", program)
         finally:
             sys.stdout.flush()
             sys.stderr.flush()
             os._exit(code)
 
-    def _close_what_is_not_mine(self, program: Program) -> dict[Address, socket.socket]:
-        """Drop the parent's descriptors, so that a closed socket of the parent is closed for good."""
+    def _close_inherited_descriptors(self, program: Program) -> dict[Address, socket.socket]:
+        """Closes the descriptors inherited from the parent, so that a socket that the parent closes is fully closed."""
         self._selector.close()
         for fd in self._signal_fds:
             os.close(fd)
@@ -268,7 +280,7 @@ class Supervisor:
         return {address: self._sockets[address] for address in program.addresses}
 
     def _read_from(self, child: _Child) -> None:
-        """The first word of a child, or the end of its pipe when it died before that."""
+        """Reads a child's readiness or refusal message, or the end of its pipe if it died before it sent one."""
         received = os.read(child.ready_fd, len(REFUSAL) + REFUSAL_BYTES)
         self._forget_ready_fd(child)
         if not received or child.state != "starting":
@@ -286,8 +298,11 @@ class Supervisor:
             self._on_ready()
 
     def _refused(self, lines: list[str]) -> None:
-        """A program found its configuration wrong. At the first start that ends everything; at a reload, the reload;
-        a process that only died is tried again."""
+        """Handles a program that has rejected its configuration.
+
+        At the first start this stops the supervisor, and during a reload it cancels the reload. A program that was
+        being restarted after it died is retried.
+        """
         replaced = [child for child in self._children if child.is_replaced]
         if not self._was_ready and not self._is_stopping:
             self._refusal = tuple(lines)
@@ -309,7 +324,7 @@ class Supervisor:
             os.close(child.ready_fd)
             child.ready_fd = -1
 
-    # Ends
+    # Exits
 
     def _reap(self) -> None:
         for child in list(self._children):
@@ -344,7 +359,7 @@ class Supervisor:
             self._drain(child, self._options.grace_s)
 
     def _drain(self, child: _Child, grace_s: float) -> None:
-        """Ask a process to finish what it has; it is killed when that takes longer than the grace."""
+        """Asks a process to finish its current work. It is killed if that takes longer than grace_s."""
         if not child.pid:
             self._children.remove(child)
             return
@@ -352,11 +367,13 @@ class Supervisor:
         child.kill_at = time.monotonic() + grace_s + _KILL_MARGIN_S
         _signal(child, signal.SIGTERM)
 
-    # Reload: new workers from the new configuration; the old ones drain when those serve.
+    # Reload: new workers start from the new configuration, and the old ones drain once the new ones serve.
 
     def _reload(self, node: str | None = None) -> tuple[str, ...]:
-        """Replace all processes, or those of one node. A configuration that is wrong leaves everything as it is: what
-        is wrong with it is returned."""
+        """Replaces all processes, or those of one node.
+
+        If the configuration is invalid, changes nothing and returns the problems.
+        """
         if self._is_stopping:
             return ("stopping",)
         process.notify_systemd(f"RELOADING=1\nMONOTONIC_USEC={time.monotonic_ns() // 1000}")
@@ -390,7 +407,7 @@ class Supervisor:
         return ()
 
     def _retire_replaced(self) -> None:
-        """Drain the old processes as soon as every new one serves, and close sockets nobody uses any more."""
+        """Drains the old processes as soon as every new one is ready, and closes unused sockets."""
         old = [child for child in self._children if child.is_replaced and child.state != "draining"]
         new = [child for child in self._children if not child.is_replaced and child.state not in ("draining", "held")]
         if not old or any(child.state != "ready" for child in new):
@@ -413,10 +430,10 @@ class Supervisor:
 
     # The control socket
 
-    def _answer(self, message: Message) -> Message:
-        handler = self._answers.get(str(message.get("do")))
+    def _respond(self, message: Message) -> Message:
+        handler = self._handlers.get(str(message.get("do")))
         if handler is None:
-            return {"ok": False, "error": f"expected one of {', '.join(self._answers)}"}
+            return {"ok": False, "error": f"expected one of {', '.join(self._handlers)}"}
         return handler(message)
 
     def _status(self, message: Message) -> Message:
@@ -450,12 +467,12 @@ class Supervisor:
         return {"ok": True, "pid": os.getpid()}
 
     def _reload_by_message(self, message: Message) -> Message:
-        """With "node": only the processes of that node; the proxy's is "-"."""
-        wrong = self._reload(message.get("node"))
-        return {"ok": False, "error": "; ".join(wrong)} if wrong else {"ok": True}
+        """Reloads all processes, or only those of the message's "node". The proxy's node is "-"."""
+        problems = self._reload(message.get("node"))
+        return {"ok": False, "error": "; ".join(problems)} if problems else {"ok": True}
 
     def _stop_node(self, message: Message) -> Message:
-        """Hold a node down: its processes end (kill: by SIGKILL) and its ports refuse connections."""
+        """Holds a node down. Its processes end, by SIGKILL if "kill" is set, and its ports refuse connections."""
         node = str(message.get("node"))
         children = [child for child in self._children if child.program.node == node and child.state != "draining"]
         if not children or node == "-":
@@ -495,7 +512,7 @@ class Supervisor:
         self._say(text)
 
     def _close(self) -> None:
-        """At the end nothing of ours is left, even when the loop broke: children are killed, sockets closed."""
+        """Kills all children and closes all sockets, so that nothing is left even if the loop has failed."""
         for child in self._children:
             _signal(child, signal.SIGKILL)
         for child in self._children:
@@ -512,6 +529,6 @@ class Supervisor:
 
 
 def _signal(child: _Child, number: signal.Signals) -> None:
-    """Only ever to a process that we forked and have not reaped, so its pid is still its own."""
+    """Signals a child. Only a child that has not been reaped has a pid here, so the pid cannot have been reused."""
     if child.pid:
         os.kill(child.pid, number)

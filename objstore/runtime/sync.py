@@ -1,8 +1,8 @@
-"""Several fsyncs at once from one thread, through Linux's asynchronous I/O.
+"""Concurrent fsyncs from one thread, through Linux asynchronous I/O (AIO).
 
-Files and directories that are synced at the same time share one commit of the journal and one flush of the disk's
-cache. One after the other, each needs its own. Where the kernel does not offer this (before 4.18, or forbidden), they
-are synced in turn.
+Files and directories that are synced at the same time share one journal commit and one flush of the drive's cache.
+Synced one after the other, each needs its own. If the kernel is older than 4.18 or forbids AIO, they are synced
+sequentially.
 """
 
 from __future__ import annotations
@@ -17,24 +17,24 @@ from collections.abc import Sequence
 __all__ = ["sync_all"]
 
 _CALLS = {"x86_64": (206, 209, 208), "aarch64": (0, 2, 4)}
-"""Numbers of io_setup, io_submit and io_getevents."""
+"""The system call numbers of io_setup, io_submit and io_getevents."""
 _AT_ONCE = 8
-"""Syncs in one call. The kernel counts them against fs.aio-max-nr for each context."""
+"""The maximum number of syncs in one call. Each context counts this many against fs.aio-max-nr."""
 _FSYNC = 2
 _BLOCK = struct.Struct("<QIiHhIQQqQII")
 """struct iocb: data, key, rw_flags, opcode, priority, fd, buf, nbytes, offset, reserved, flags, eventfd."""
 _EVENT = struct.Struct("<QQqq")
 """struct io_event: data, iocb, result, second result."""
-# io_submit only queues the syncs: giving the interpreter's lock away for it would cost more than the call.
+# io_submit only queues the syncs, so releasing the GIL would cost more than the call itself.
 _quick = ctypes.PyDLL(None).syscall
 _blocking = ctypes.CDLL(None, use_errno=True).syscall
 _COUNTS = [ctypes.c_long(count) for count in range(_AT_ONCE + 1)]
 _idle: list[_Context] = []
-"""Contexts that no thread uses now. There are never more than threads have synced at one time."""
+"""The contexts that are not in use. Their number never exceeds the peak number of threads that synced at once."""
 
 
 def sync_all(fds: Sequence[int]) -> None:
-    """Make open files and directories durable. Blocks. Raises OSError."""
+    """Makes open files and directories durable. Blocks until they are. Raises OSError."""
     left = list(fds)
     if len(left) > 1:
         try:
@@ -52,7 +52,10 @@ def sync_all(fds: Sequence[int]) -> None:
 
 
 class _Context:
-    """An AIO context, used by one thread at a time. under_way: syncs whose completion has not been collected."""
+    """An AIO context, used by one thread at a time.
+
+    under_way: The number of syncs whose completion has not been collected.
+    """
 
     def __init__(self) -> None:
         self._id = ctypes.c_ulong(0)
@@ -65,7 +68,7 @@ class _Context:
         self.under_way = 0
 
     def sync(self, fds: Sequence[int]) -> int:
-        """How many of the descriptors the kernel has taken, from the first on; these are durable. Raises OSError."""
+        """Syncs the leading descriptors that the kernel accepts, and returns their number. Raises OSError."""
         taken = self.under_way = self._begin(fds) if self._is_usable else 0
         code = 0
         while self.under_way:
@@ -88,5 +91,5 @@ class _Context:
         return max(0, int(_quick(self._submit, self._id, _COUNTS[len(fds)], self._pointers)))
 
 
-# A child has no part in its parent's contexts.
+# A child process does not inherit its parent's AIO contexts.
 os.register_at_fork(after_in_child=_idle.clear)

@@ -1,4 +1,4 @@
-"""Turns: whoever works for long in the hub's thread lets others go first now and then."""
+"""Cooperative time slicing: long computations in the hub's thread yield regularly to other green threads."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ R = TypeVar("R")
 
 TURN_S = 0.005
 AT_A_TIME = 25
-"""Rows of a database that are read or checked in one go. A short request takes several turns of the hub, and waits for
-so many rows in each."""
+"""The number of database rows that are read or checked between two yields. A short request needs several iterations of
+the hub, and waits for this many rows in each."""
 
 
 class Turns:
@@ -25,26 +25,26 @@ class Turns:
         self._since_s = green.monotonic()
 
     def give(self) -> None:
-        """To be called often: gives a turn away when TURN_S have passed since the last."""
+        """Yields to the hub if TIME_SLICE_S has passed since the last yield. Call this frequently."""
         if green.monotonic() - self._since_s > TURN_S:
             green.sleep(0)
             self._since_s = green.monotonic()
 
 
 def json_of(text: bytes) -> Any:
-    """As json.loads, of text with many objects."""
+    """Parses JSON like json.loads, but yields to the hub after every ROWS_PER_SLICE objects."""
     counted = itertools.count(1)
 
-    def let_others_go(found: dict[str, Any]) -> dict[str, Any]:
+    def yield_regularly(found: dict[str, Any]) -> dict[str, Any]:
         if next(counted) % AT_A_TIME == 0:
             green.sleep(0)
         return found
 
-    return json.loads(text, object_hook=let_others_go)
+    return json.loads(text, object_hook=yield_regularly)
 
 
 def each_of(function: Callable[[T], R], items: Sequence[T]) -> list[R]:
-    """function(item) of many items."""
+    """Returns function(item) for every item, and yields to the hub after every ROWS_PER_SLICE items."""
     results: list[R] = []
     for start in range(0, len(items), AT_A_TIME):
         if start:

@@ -1,11 +1,11 @@
-"""Watches: cheap waiting for sockets that live long. One epoll registration per socket, no timer per wait.
+"""Cheap readiness waits for long-lived sockets, with one epoll registration per socket and no timer per wait.
 
-eventlet's trampoline makes a listener, two epoll_ctl calls and a timer for every wait. A Watch registers its socket
-once, edge-triggered, with an epoll of ours that the hub sees as one readable descriptor; a wait notes who waits and
-until when. One sweep per hub, due when the earliest deadline is, wakes those whose time is over.
+eventlet's trampoline costs a listener, two epoll_ctl calls and a timer for every wait. A Watch registers its socket
+once, edge-triggered, with a private epoll that the hub sees as one readable descriptor. A wait only records the waiter
+and its deadline. One sweep per hub, scheduled for the earliest deadline, wakes the waiters that have timed out.
 
-The rule that edge triggering asks for: try first, wait only for what would block, then try again. A wake-up may be
-false: an edge that came while nobody waited is kept and ends the next wait at once.
+Because of edge triggering, the caller must try the operation first, wait only if it would block, and then try again. A
+wakeup may be spurious: an edge that arrives without a waiter is remembered, and ends the next wait immediately.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from objstore.runtime.green import TimedOut
 __all__ = ["Watch", "compact", "wait_any_readable"]
 
 SWEEP_S = 0.1
-"""Deadlines are kept to this grain."""
+"""The resolution of deadlines."""
 
 _EVENTS_AT_ONCE = 512
 _HANG_UP_EVENTS = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
@@ -36,7 +36,7 @@ _log = logging.getLogger("objstore.watch")
 
 
 class Waiter(Protocol):
-    """A green thread, or anything that acts like one when the hub wakes it. Neither call may wait."""
+    """A green thread, or an object that the hub can wake like one. Neither method may block."""
 
     def switch(self) -> object: ...
 
@@ -44,9 +44,10 @@ class Waiter(Protocol):
 
 
 class Watch:
-    """The readiness of one socket or pipe. One waiter per direction. Close it before the descriptor.
+    """The readiness of one socket or pipe, with at most one waiter per direction. Close it before the descriptor.
 
-    is_readable, is_writable: an edge that came while nobody waited. has_hung_up: the peer will send no more.
+    is_readable, is_writable: An edge arrived while there was no waiter.
+    has_hung_up: The peer will send no more data.
     """
 
     __slots__ = (
@@ -74,7 +75,7 @@ class Watch:
         self._reactor.add(self)
 
     def wait_readable(self, deadline: float = _NEVER) -> None:
-        """After a read that would have blocked. deadline: monotonic seconds. Raises TimedOut."""
+        """Waits after a read that would have blocked. Raises TimedOut at `deadline`, in monotonic seconds."""
         if self.is_readable:
             self.is_readable = False
             return
@@ -88,7 +89,7 @@ class Watch:
             self.read_deadline = _NEVER
 
     def wait_writable(self, deadline: float = _NEVER) -> None:
-        """After a write that would have blocked. deadline: monotonic seconds. Raises TimedOut."""
+        """Waits after a write that would have blocked. Raises TimedOut at `deadline`, in monotonic seconds."""
         if self.is_writable:
             self.is_writable = False
             return
@@ -105,13 +106,13 @@ class Watch:
 
     @property
     def is_quiet(self) -> bool:
-        """Nothing has come, and nobody hung up, since the last wait: whatever comes next makes an edge."""
+        """Whether no data and no hangup have arrived since the last wait, so that the next event produces an edge."""
         return not self.is_readable and not self.has_hung_up
 
     def when_readable(self, waiter: Waiter, deadline: float = _NEVER) -> None:
-        """Have a waiter's switch() called once from the hub at the next edge, or its throw() at the deadline.
+        """Makes the hub call a waiter's switch() once at the next edge, or its throw() at the deadline.
 
-        An edge that was kept does not count: the caller has just tried, or does not mind to be told late.
+        A remembered edge is discarded. The caller has either just tried to read, or accepts a late notification.
         """
         self.is_readable = False
         self.reader = waiter
@@ -123,12 +124,12 @@ class Watch:
             self._reactor.sweep_at(deadline)
 
     def forget_reader(self) -> None:
-        """Take back when_readable()."""
+        """Cancels when_readable()."""
         self.reader = None
         self.read_deadline = _NEVER
 
     def close(self) -> None:
-        """Stop watching; who still waits is woken and will find the descriptor closed."""
+        """Stops watching. Any remaining waiter is woken, and finds the descriptor closed."""
         self._reactor.remove(self)
         for waiter in (self.reader, self.writer):
             if waiter is not None:
@@ -137,7 +138,7 @@ class Watch:
 
 
 class Signal(Watch):
-    """As a Watch, of what no descriptor tells: whoever finds it out calls tell()."""
+    """A Watch for an event that has no descriptor. The code that detects the event calls tell()."""
 
     __slots__ = ()
 
@@ -149,7 +150,7 @@ class Signal(Watch):
         self._reactor = _Reactor.of_this_hub()
 
     def tell(self) -> None:
-        """Wake who waits, or the next who would. In the hub."""
+        """Wakes the current waiter, or ends the next wait immediately if there is none. Must be called in the hub."""
         reader = self.reader
         if reader is None:
             self.is_readable = True
@@ -163,11 +164,11 @@ class Signal(Watch):
         super()._expect_read(deadline)
 
     def close(self) -> None:
-        """Nothing is registered."""
+        """Does nothing, because no descriptor is registered."""
 
 
 def wait_any_readable(watches: Sequence[Watch], deadline: float) -> bool:
-    """As Watch.wait_readable, for whichever is first: afterwards is_readable says which. False at the deadline."""
+    """Waits until any of the watches is readable, and sets its is_readable. Returns False at the deadline."""
     for watch in watches:
         if watch.is_readable:
             return True
@@ -191,22 +192,25 @@ def wait_any_readable(watches: Sequence[Watch], deadline: float) -> bool:
 
 
 def compact() -> None:
-    """Give back the room that the table of watches took for a crowd that has gone. In the hub, from a timer."""
+    """Shrinks the table of watches after a burst of connections has ended. A timer calls this in the hub."""
     _Reactor.of_this_hub().compact()
 
 
-class _OfThread(threading.local):
-    """eventlet has a hub for each native thread, and servers have one that waits. Who runs a command in another thread
-    has it wait there."""
+class _ThreadState(threading.local):
+    """The reactor of each native thread.
+
+    eventlet has one hub per native thread. A server waits in only one, but a command that is run in another thread
+    waits in that thread's hub.
+    """
 
     reactor: _Reactor | None = None
 
 
-_here = _OfThread()
+_thread_state = _ThreadState()
 
 
 class _Reactor:
-    """The epoll of a hub, and the one sweep over all deadlines."""
+    """The epoll of one hub, and the single sweep over all deadlines."""
 
     def __init__(self) -> None:
         self.pid = os.getpid()
@@ -214,15 +218,15 @@ class _Reactor:
         self._cancel_sweep: Callable[[], None] | None = None
         self._watches: dict[int, Watch] = {}
         self.signals: set[Signal] = set()
-        """Those that somebody has waited for since the last sweep."""
+        """The manual watches that have had a waiter since the last sweep."""
         self._epoll = epoll()
         green.on_readable(self._epoll.fileno(), self._dispatch)
 
     @classmethod
     def of_this_hub(cls) -> _Reactor:
-        instance = _here.reactor
+        instance = _thread_state.reactor
         if instance is None or instance.pid != os.getpid():
-            instance = _here.reactor = cls()
+            instance = _thread_state.reactor = cls()
         return instance
 
     def add(self, watch: Watch) -> None:
@@ -263,8 +267,8 @@ class _Reactor:
                     self.wake(writer)
 
     def wake(self, waiter: Waiter) -> None:
-        # What a green thread dies of comes out here, in the hub. It must not cost the others their edges: the hub drops
-        # the listener that raises, and that one is everybody's. (GreenletExit, eventlet's Timeout are no Exceptions.)
+        # An exception that ends a green thread is raised here, in the hub. It must not escape: the hub would drop the
+        # listener, which all watches share. GreenletExit and eventlet's Timeout are not subclasses of Exception.
         try:
             waiter.switch()
         except (KeyboardInterrupt, SystemExit):
@@ -273,7 +277,7 @@ class _Reactor:
             _log.exception("a green thread failed")
 
     def sweep_at(self, deadline: float) -> None:
-        """Have the sweep run at a time earlier than the one it is due."""
+        """Reschedules the sweep for an earlier time."""
         if self._cancel_sweep is not None:
             self._cancel_sweep()
         self.next_sweep = deadline
@@ -300,7 +304,7 @@ class _Reactor:
             self._expire(watch, is_read, now)
 
     def _expire(self, watch: Watch, is_read: bool, now: float) -> None:
-        # Who was woken just before may have ended this wait, or begun another with a deadline of its own.
+        # A waiter that was woken just before may have ended this wait, or started another with a new deadline.
         waiter = watch.reader if is_read else watch.writer
         if waiter is None or (watch.read_deadline if is_read else watch.write_deadline) > now:
             return
@@ -318,7 +322,7 @@ class _Reactor:
             _log.exception("a green thread failed")
 
     def wait_any(self, readable: tuple[int, ...], writable: tuple[int, ...], timeout_s: float | None) -> bool | None:
-        """green.wait_any without registering anything; None when a descriptor is not watched."""
+        """Implements green.wait_any without new registrations. Returns None if a descriptor is not watched."""
         watches = self._watches
         try:
             readers = [watches[fd] for fd in readable]
@@ -367,13 +371,13 @@ class _Reactor:
 
 
 def _mark_readable(watches: Iterable[Watch]) -> None:
-    """Which of them it is, is for their readers to find: none of them may believe that nothing has come."""
+    """Marks all watches as readable. It is unknown which one has data, so every reader has to try."""
     for watch in watches:
         watch.is_readable = True
 
 
 def _are_ready(readable: tuple[int, ...], writable: tuple[int, ...]) -> bool:
-    """Asked before waiting for edges: what was ready already makes none."""
+    """Polls the descriptors before a wait, because a descriptor that is already ready produces no edge."""
     events = dict.fromkeys(readable, select.POLLIN)
     for fd in writable:
         events[fd] = events.get(fd, 0) | select.POLLOUT
@@ -385,7 +389,7 @@ def _are_ready(readable: tuple[int, ...], writable: tuple[int, ...]) -> bool:
 
 def _wait_watched(readable: tuple[int, ...], writable: tuple[int, ...], timeout_s: float | None) -> bool | None:
     if timeout_s is not None and timeout_s < 2 * SWEEP_S:
-        # A short wait wants a finer grain than the sweep's.
+        # A short wait needs a finer resolution than the sweep has.
         return None
     return _Reactor.of_this_hub().wait_any(readable, writable, timeout_s)
 

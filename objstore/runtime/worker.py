@@ -1,7 +1,7 @@
-"""What a supervised process is, seen from inside: its sockets, how it says it is ready, how it learns it must stop.
+"""The child's side of supervision: its sockets, its readiness message and its stop signal.
 
-A Program's run() is called in a fresh child, before any hub exists there. It builds its application, calls
-worker.ready(), and serves until worker.wait_for_stop() returns; then it drains and returns.
+A Program's run() is called in a new child, before a hub exists there. It builds its application, calls worker.ready(),
+and serves until worker.wait_for_stop() returns. It then drains its requests and returns.
 """
 
 from __future__ import annotations
@@ -18,16 +18,19 @@ from objstore.runtime.listen import BACKLOG, Address
 EX_CONFIG = 78
 READY = b"r"
 REFUSAL = b"x"
-# What a pipe takes without anybody reading.
+# A pipe buffers this much without a reader.
 REFUSAL_BYTES = 32 << 10
 
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """One process to keep running. (role, node, index) is its name; index counts workers that do the same.
+    """One process to keep running, identified by (role, node, index).
 
-    run: what the child does. addresses: what it listens on. origin: the setting those came from, for messages.
-    backlog: connections that may wait there to be accepted.
+    run: The function that the child runs.
+    index: Distinguishes workers that do the same job.
+    addresses: The addresses that the child listens on.
+    origin: The setting that the addresses came from, for error messages.
+    backlog: The number of connections that may wait to be accepted on each address.
     """
 
     role: str
@@ -49,7 +52,7 @@ class Program:
 
 @dataclass(slots=True)
 class Worker:
-    """A child's view of its supervisor. grace_s: how long it may drain after it was told to stop."""
+    """A child's view of its supervisor. grace_s is how long the child may drain after it is asked to stop."""
 
     program: Program
     sockets: Mapping[Address, socket.socket]
@@ -59,14 +62,14 @@ class Worker:
     _is_stopping: bool = field(default=False, init=False)
 
     def ready(self) -> None:
-        """Say that requests are being served."""
+        """Notifies the supervisor that the program is serving requests."""
         if self._ready_fd >= 0:
             os.write(self._ready_fd, READY)
             os.close(self._ready_fd)
             self._ready_fd = -1
 
     def refuse(self, lines: Sequence[str]) -> None:
-        """Say why this program cannot be started; instead of ready()."""
+        """Reports why the program cannot start. Called instead of ready()."""
         if self._ready_fd >= 0:
             text = "\n".join(line.replace("\n", " ") for line in lines)
             os.write(self._ready_fd, REFUSAL + text.encode("utf-8", "backslashreplace")[:REFUSAL_BYTES])
@@ -74,7 +77,10 @@ class Worker:
             self._ready_fd = -1
 
     def listen_for_stop(self) -> None:
-        """Route SIGTERM into a descriptor. Ctrl-C reaches all processes of a terminal; only the supervisor acts."""
+        """Routes SIGTERM to a descriptor.
+
+        Ctrl-C reaches all processes of a terminal, but only the supervisor reacts.
+        """
         self._stop_fd, write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(write_fd, warn_on_full_buffer=False)
         signal.signal(signal.SIGTERM, lambda *_: None)
@@ -82,7 +88,7 @@ class Worker:
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
 
     def wait_for_stop(self) -> None:
-        """Wait (green) until the supervisor asks this process to stop."""
+        """Suspends the green thread until the supervisor asks this process to stop."""
         while not self._is_stopping:
             green.wait_readable(self._stop_fd)
             try:

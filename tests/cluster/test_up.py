@@ -141,7 +141,7 @@ def test_a_taken_port_is_named_with_the_setting_it_comes_from(cluster):
         (line,) = start_fails(cluster)
     assert re.fullmatch(
         rf"objstore: .*/proxy-server.conf:\d+: \[DEFAULT\] bind_port: cannot listen on 127.0.0.1:{port}: "
-        "somebody else listens there",
+        "the address is already in use",
         line,
     )
 

@@ -73,7 +73,9 @@ def test_the_cluster_is_for_who_administers_all_accounts(folder):
     }
     assert answers["admin:admin"].status == 403
     # Nothing runs there.
-    assert answers["ops:boss"].status == 503 and "nothing answers" in json.loads(answers["ops:boss"].body)["error"]
+    assert (
+        answers["ops:boss"].status == 503 and "no supervisor responds" in json.loads(answers["ops:boss"].body)["error"]
+    )
 
 
 def test_a_console_without_a_directory_has_no_cluster(folder):

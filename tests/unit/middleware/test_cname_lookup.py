@@ -212,7 +212,7 @@ def test_the_next_name_server_is_asked_when_one_cannot_say(name_server):
     lame = name_server(lambda question: reply_of(question, code=dns.rcode.SERVFAIL))
     cut = name_server(lambda question: reply_of(question, flags=dns.flags.TC))
     good = name_server(lambda question: reply_of(question, CNAME))
-    with pytest.raises(CannotAsk, match="no answer"):
+    with pytest.raises(CannotAsk, match="no response"):
         alias_of("www.example", [silent], 0.05)
     assert alias_of("www.example", [lame, cut, good], 20).name == "c.a.example.com"
     with pytest.raises(CannotAsk, match="SERVFAIL"):

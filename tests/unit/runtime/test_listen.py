@@ -13,7 +13,7 @@ def test_a_taken_port_is_told_from_other_errors():
         with pytest.raises(CannotListen) as raised:
             listen(address)
         assert raised.value.is_taken
-        assert str(raised.value) == f"127.0.0.1:{address[1]}: somebody else listens there"
+        assert str(raised.value) == f"127.0.0.1:{address[1]}: the address is already in use"
     assert is_free(address)
 
 

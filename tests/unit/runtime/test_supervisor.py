@@ -200,7 +200,7 @@ def test_what_is_asked_wrongly_is_refused_with_a_reason(supervised):
 def test_a_taken_port_is_said_with_the_setting_it_came_from(supervised):
     with listen(("127.0.0.1", supervised.store)):
         assert supervised.start().process.wait(timeout=PATIENCE_S) == 78
-    assert supervised.said() == (f"n1: cannot listen on 127.0.0.1:{supervised.store}: somebody else listens there\n")
+    assert supervised.said() == (f"n1: cannot listen on 127.0.0.1:{supervised.store}: the address is already in use\n")
 
 
 def test_a_program_that_refuses_its_configuration_ends_the_first_start(supervised):
