@@ -1,8 +1,8 @@
-"""Removing what no longer counts from one hash directory.
+"""Removal of obsolete and expired files from one hash directory.
 
-Writers call it after their own write, the hasher before it hashes. Only names that resolve() calls obsolete go at once;
-tombstones, POSTs without data and foreign files of known shape go when they are old enough. Absence of evidence removes
-nothing: a name of unknown shape stays for good. See doc/formats/objects.md.
+Writers clean a directory after their own write, and the hasher cleans it before hashing. Only the files that resolve()
+reports as obsolete are removed immediately. Tombstones, POSTs without data and recognized leftovers are removed when
+they are old enough. A file with an unrecognized name is never removed. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -15,11 +15,15 @@ from objstore.runtime.fs import Fs
 from objstore.storage.resolve import File, LiveSet, is_rsync_temporary, overflow_owner, resolve
 
 LEFTOVER_AGE_S = 86_400.0
-"""Age at which a temporary that rsync or a crashed writer left behind is removed."""
+"""The age at which a temporary file left by rsync or by a crashed writer is removed."""
 
 
 class CleaningRules(NamedTuple):
-    """now: wall time. reclaim_age_s: how long a tombstone is kept; the same on every node, or deletes come undone."""
+    """The inputs that determine which files have expired.
+
+    now: The wall-clock time.
+    reclaim_age_s: How long a tombstone is kept. It must be the same on every node, or deleted objects can reappear.
+    """
 
     now: Timestamp
     reclaim_age_s: float
@@ -29,17 +33,18 @@ class CleaningRules(NamedTuple):
 
 
 def clean(fs: Fs, directory: str, rules: CleaningRules) -> LiveSet:
-    """Remove from a hash directory what may go; what is left in effect. Raises OSError when it cannot be listed."""
+    """Cleans a hash directory and returns the remaining live set. Raises OSError if it cannot be listed."""
     names = os.listdir(directory)
     live = resolve(names)
     for name in live.obsolete:
         fs.unlink(f"{directory}/{name}")
-    # A tombstone stays while anything it ended is here: a power cut may bring back one removal and not the other.
+    # Keep a tombstone while a file that it supersedes is present: a power failure could undo one removal but not the
+    # other.
     expired = [] if live.obsolete else _expired(live, rules)
     removed = {file.name for file in expired if fs.unlink(f"{directory}/{file.name}")}
     if removed:
-        for side_file in [name for name in names if overflow_owner(name) in removed]:
-            fs.unlink(f"{directory}/{side_file}")
+        for overflow in [name for name in names if overflow_owner(name) in removed]:
+            fs.unlink(f"{directory}/{overflow}")
     for name in live.unexpected:
         if (is_rsync_temporary(name) or overflow_owner(name)) and _is_leftover(f"{directory}/{name}", rules):
             fs.unlink(f"{directory}/{name}")
@@ -47,9 +52,9 @@ def clean(fs: Fs, directory: str, rules: CleaningRules) -> LiveSet:
 
 
 def _expired(live: LiveSet, rules: CleaningRules) -> list[File]:
-    """Tombstones past the reclaim age, and POSTs that never found their data."""
-    lonely = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
-    return [file for file in lonely if file is not None and rules.is_reclaimable(file)]
+    """Returns the tombstones and the POSTs without data that are older than the reclaim age."""
+    candidates = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
+    return [file for file in candidates if file is not None and rules.is_reclaimable(file)]
 
 
 def _is_leftover(path: str, rules: CleaningRules) -> bool:

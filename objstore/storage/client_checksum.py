@@ -1,8 +1,11 @@
-"""The checksum that an S3 client gave with a body, as far as one file can be held against it. Pure.
+"""The checksum that an S3 client supplied with a body, in the cases where it can verify one stored file. Pure.
 
-It stands in the metadata as `crc64nvme=<base64>; type=FULL_OBJECT` (doc/decisions/0021-s3-facts.md), a second witness
-beside the ETag and our CRC32C. That of a manifest is of what it lists, and that of an encrypted body of the clear text.
-An empty object may have that of something else: the mark of a finished upload has what the upload came to.
+The metadata holds it as `crc64nvme=<base64>; type=FULL_OBJECT` (doc/decisions/0021-s3-facts.md). It is an independent
+check next to the ETag and the server's CRC32C.
+
+The checksum does not always describe the stored file. For a manifest it covers the segments, and for an encrypted body
+it covers the plaintext. An empty object may be the marker of a completed upload, and then has the checksum of that
+upload.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from objstore.runtime.checksum import CRCS
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG
 
 _HASHES = frozenset({"sha1", "sha256"})
-_OF_ANOTHER_BODY = ("x-static-large-object", "x-object-manifest", "x-object-sysmeta-crypto-body-meta")
+_INDIRECT_BODY_HEADERS = ("x-static-large-object", "x-object-manifest", "x-object-sysmeta-crypto-body-meta")
 
 
 class ClientChecksum(NamedTuple):
@@ -26,15 +29,17 @@ class ClientChecksum(NamedTuple):
 
 
 def has_witness(headers: Mapping[str, str]) -> bool:
-    """Whether the ETag or our own checksum say what the body is."""
+    """Returns whether the metadata has an ETag or a CRC32C against which the body can be verified."""
     return bool(headers.get(ETAG) or headers.get(CRC_HEADER))
 
 
 def client_checksum(headers: Mapping[str, str]) -> ClientChecksum | None:
-    """What the bytes of a stored object must have; None where nothing was said of them, or it is not worth its time: a
-    hash takes half as long as the MD5, so that it is asked only where there is no other witness."""
+    """Returns the checksum that the stored bytes must have, or None if there is none or it is not worth computing.
+
+    A SHA hash takes half as long as the MD5, so it is returned only if the object has no server checksum.
+    """
     stored = headers.get(BODY_CHECKSUM)
-    if not stored or headers.get(CONTENT_LENGTH) == "0" or any(name in headers for name in _OF_ANOTHER_BODY):
+    if not stored or headers.get(CONTENT_LENGTH) == "0" or any(name in headers for name in _INDIRECT_BODY_HEADERS):
         return None
     first, parameters = split(stored)
     algorithm, _, value = first.partition("=")
@@ -45,4 +50,4 @@ def client_checksum(headers: Mapping[str, str]) -> ClientChecksum | None:
     try:
         return ClientChecksum(algorithm, b64decode(value, validate=True))
     except ValueError:
-        return None  # What cannot be read is no evidence.
+        return None  # An unreadable checksum is not evidence of corruption.

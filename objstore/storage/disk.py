@@ -1,4 +1,4 @@
-"""DiskEngine: objects as files, in the layout and with the metadata of doc/formats/objects.md."""
+"""The engine that stores objects as files, with the layout and metadata of doc/formats/objects.md."""
 
 from __future__ import annotations
 
@@ -42,9 +42,10 @@ RECLAIM_AGE_S = 604_800.0
 
 
 class DiskEngine:
-    """The Engine of the contract, on the devices of one node.
+    """The Engine for the drives of one node.
 
-    reserve: space that uploads may not take. reclaim_age_s: how long tombstones are kept.
+    reserve: The free space that uploads may not use.
+    reclaim_age_s: How long tombstones are kept.
     """
 
     def __init__(
@@ -62,7 +63,7 @@ class DiskEngine:
         self._secrets = secrets
         self._clock = clock
         self._fs = fs or Fs()
-        self._room = Room(reserve)
+        self._free_space = Room(reserve)
         self._reclaim_age_s = reclaim_age_s
         self._settings = settings or WriteSettings()
 
@@ -85,11 +86,11 @@ class DiskEngine:
             return live_in(self._layout(address.device).object(address))
 
     def check_room(self, device: str, incoming_bytes: int) -> None:
-        self._room.check(self._layout(device).path, incoming_bytes)
+        self._free_space.check(self._layout(device).path, incoming_bytes)
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
         layout = self._layout(address.device)
-        self._room.take(layout.path, size_bytes or 0)
+        self._free_space.take(layout.path, size_bytes or 0)
         file = NamedLater(self._fs, layout, address)
         with disk_errors(address.device):
             try:
@@ -99,7 +100,7 @@ class DiskEngine:
             except BaseException:
                 file.close()
                 raise
-        writer = DiskWriter(file, self._settings, self._rules, self._machine)
+        writer = DiskWriter(file, self._settings, self._rules, self._boot_time)
         if size_bytes is None or size_bytes > self._settings.past_cache_from_bytes:
             writer.go_past_cache()
         return writer
@@ -116,10 +117,10 @@ class DiskEngine:
         order: Order = Order.BY_DATE,
     ) -> None:
         layout = self._layout(address.device)
-        self._room.take(layout.path, len(body))
-        kept = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
-        admission = Admission(timestamp, order, self._machine)
-        self._write(layout, address, body, data_name(timestamp), kept, next_part_power, admission)
+        self._free_space.take(layout.path, len(body))
+        stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
+        admission = Admission(timestamp, order, self._boot_time)
+        self._write(layout, address, body, data_name(timestamp), stored, next_part_power, admission)
 
     def post(
         self,
@@ -131,12 +132,12 @@ class DiskEngine:
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        kept = {TIMESTAMP: timestamp.internal, **headers}
+        stored = {TIMESTAMP: timestamp.internal, **headers}
         if content_type_timestamp is not None:
-            kept[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
+            stored[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
         name = meta_name(timestamp, content_type_timestamp)
-        layout, admission = self._layout(address.device), Admission(timestamp, order, self._machine, is_post=True)
-        self._write(layout, address, b"", name, Metadata(address.name, kept), next_part_power, admission)
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._boot_time, is_post=True)
+        self._write(layout, address, b"", name, Metadata(address.name, stored), next_part_power, admission)
 
     def delete(
         self,
@@ -146,30 +147,30 @@ class DiskEngine:
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        kept = Metadata(address.name, {TIMESTAMP: timestamp.internal})
-        layout, admission = self._layout(address.device), Admission(timestamp, order, self._machine)
-        self._write(layout, address, b"", tombstone_name(timestamp), kept, next_part_power, admission)
+        stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._boot_time)
+        self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         layout = self._layout(address.device)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             for directory in (partition, layout.temporary(address.policy_index)):
-                # Durably: the write will find them there, and sync only what it has made itself.
+                # Create them durably: the write will find them, and it syncs only the directories that it creates.
                 self._fs.make_directories(directory)
             with PartitionHashes(self._fs, partition).locked():
                 live = live_in(layout.object(address))
                 refuse_newer(address.name, live, timestamp, data, touched)
-                machine = self._machine()
+                now = self._boot_time()
                 path = layout.promise(address)
                 found = Promise.read(self._fs, path)
-                if found is not None and found.holds_off(machine):
-                    # Also where it has the same date: two proxies may have chosen that.
+                if found is not None and found.holds_off(now):
+                    # This also applies to an equal timestamp, which two proxies may both have chosen.
                     raise Promised(address.name, found.timestamp)
                 earlier = layout.earlier_promise(address)
                 if found is not None and found.is_later_than(Promise.read(self._fs, earlier)):
                     found.write(self._fs, earlier)
-                Promise(timestamp, machine.now_s, machine.boot, live.names).write(self._fs, path)
+                Promise(timestamp, now.now_s, now.boot, live.names).write(self._fs, path)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         layout = self._layout(address.device)
@@ -185,9 +186,9 @@ class DiskEngine:
     def unkept(self, address: ObjectAddress) -> list[Unkept]:
         layout = self._layout(address.device)
         with disk_errors(address.device):
-            # In this order one that becomes the earlier meanwhile is not missed.
+            # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
             last = Promise.read(self._fs, layout.promise(address))
-            return unkept(last, Promise.read(self._fs, layout.earlier_promise(address)), self._machine())
+            return unkept(last, Promise.read(self._fs, layout.earlier_promise(address)), self._boot_time())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         if seen is None:
@@ -195,9 +196,10 @@ class DiskEngine:
         return self._quarantine_if(address, lambda: self._data_timestamp(address) == seen)
 
     def _quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
-        """Set aside what is there, if still() says, under the partition's lock, that it is what was found damaged.
+        """Quarantines an object if still() confirms, under the partition's lock, that it is the corrupt version.
 
-        No file gets its name without that lock: a write that came after the damage was seen is not set aside with it.
+        Files are linked only under that lock, so a write that arrived after the corruption was detected is not
+        quarantined.
         """
         layout = self._layout(address.device)
         directory = layout.object(address)
@@ -205,7 +207,7 @@ class DiskEngine:
             return None
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device), PartitionHashes(self._fs, partition).changing(address.suffix):
-            return self._set_aside(layout, address.policy_index, directory) if still() else None
+            return self._move_to_quarantine(layout, address.policy_index, directory) if still() else None
 
     def hashes(
         self,
@@ -223,7 +225,7 @@ class DiskEngine:
         with disk_errors(device):
             return PartitionHashes(self._fs, directory).current(
                 self._rules(),
-                lambda path: self._set_aside(layout, policy_index, path),
+                lambda path: self._move_to_quarantine(layout, policy_index, path),
                 recalculate=recalculate,
                 list_all=relist,
             )
@@ -255,19 +257,19 @@ class DiskEngine:
         address: ObjectAddress,
         body: bytes | bytearray | memoryview,
         name: str,
-        kept: Metadata,
+        stored: Metadata,
         next_part_power: int | None,
         admission: Admission,
     ) -> None:
-        """One whole file of a hash directory, durably."""
+        """Durably writes one complete file of a hash directory."""
         file = NamedLater(self._fs, layout, address)
         with disk_errors(address.device):
             try:
-                # A POST or a DELETE is as a rule of an object that is there.
+                # A POST or DELETE usually targets an existing object.
                 file.open(expects_directory=not body)
                 if body:
                     self._fs.write(file.fd, body)
-                file.publish(name, kept, next_part_power, self._rules(), admission, is_small=True)
+                file.publish(name, stored, next_part_power, self._rules(), admission, is_small=True)
             finally:
                 file.close()
 
@@ -284,7 +286,7 @@ class DiskEngine:
             found.close()
         return False
 
-    def _set_aside(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
+    def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
         return set_aside(self._fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
 
     def _layout(self, device: str) -> DeviceLayout:
@@ -297,7 +299,7 @@ class DiskEngine:
     def _boot(self) -> str:
         return boot_id()
 
-    def _machine(self) -> Machine:
+    def _boot_time(self) -> Machine:
         return Machine(self._boot, self._clock.monotonic())
 
     def _hash_of(self, name: str) -> str:

@@ -1,10 +1,10 @@
-"""The contract of an object engine: what the object server and its daemons ask of whatever keeps the bytes.
+"""The contract of a storage engine, through which the object server reads and writes objects.
 
-DiskEngine (disk.py) keeps them as doc/formats/objects.md says; MemoryEngine (memory.py) keeps the same names in
-dicts, for tests. One contract suite, tests/unit/storage/test_engine_contract.py, runs on both.
+DiskEngine (files/engine.py) stores objects as doc/formats/objects.md specifies. MemoryEngine (memory.py) keeps the same
+file names in dictionaries, for tests. The contract suite, test_engine_contract.py, runs against both.
 
-Every call may block on a disk: a server makes those that can stall in a native thread of the device. None of them logs
-or touches green primitives. Expected outcomes are values (Absent); errors are those of core/errors.py.
+Every call may block on a drive, so a server makes it in a native thread of that drive. No call logs or uses green
+primitives. Expected outcomes are returned as values (Absent), and errors are those of core/errors.py.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ from objstore.storage.resolve import LiveSet
 from objstore.wire.promise import Order, Unkept
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
-"""Metadata key of the body's CRC32C, 8 hex digits: ours, written at every PUT, never shown outside."""
+"""The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
 TIMESTAMP, CONTENT_LENGTH, CONTENT_TYPE, ETAG = "x-timestamp", "content-length", "content-type", "etag"
 CONTENT_TYPE_TIMESTAMP = "content-type-timestamp"
 
 
 def data_headers(timestamp: Timestamp, headers: Mapping[str, str], size_bytes: int, crc: int) -> dict[str, str]:
-    """What the metadata of an upload holds: what is to be kept, and what the engine adds."""
+    """Returns the metadata of an upload: the given headers, plus the timestamp, length and checksum."""
     return {
         TIMESTAMP: timestamp.internal,
         **headers,
@@ -40,7 +40,10 @@ def data_headers(timestamp: Timestamp, headers: Mapping[str, str], size_bytes: i
 
 @dataclass(frozen=True, slots=True)
 class Absent:
-    """No object. timestamp: when it was deleted; None when nothing is known about the name."""
+    """The result of opening an object that does not exist.
+
+    timestamp: The time of its deletion, or None if there is no tombstone.
+    """
 
     timestamp: Timestamp | None = None
 
@@ -50,29 +53,30 @@ class Body(Protocol):
 
     @property
     def fd(self) -> int | None:
-        """A descriptor for sendfile; None where there is no file."""
+        """A descriptor for sendfile, or None if the body is not in a file."""
 
     def pread(self, count: int, offset: int) -> bytes: ...
 
     def pread_cached(self, count: int, offset: int) -> bytes | None:
-        """As pread, but None where that would have to wait for a disk."""
+        """Reads like pread(), but returns None instead of waiting for the disk."""
 
     def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
-        """Fill buffer from offset; the bytes read. None where that would have to wait for a disk."""
+        """Reads into a buffer and returns the number of bytes read, or None instead of waiting for the disk."""
 
     def crc32c(self) -> int:
-        """Of all of it, by reading it. Raises OSError."""
+        """Reads the whole body and returns its CRC32C. Raises OSError."""
 
     def close(self) -> None: ...
 
 
 @dataclass(slots=True)
 class StoredObject:
-    """An object as it stands: metadata merged of PUT and POSTs, and its body. Whoever gets one closes it.
+    """An open object: its body, and the merged metadata of its PUT and later POSTs. The caller must close it.
 
-    headers: lower-case names to WSGI strings, content-type, etag, content-length and sysmeta among them; not the
-    timestamps, which are fields. timestamp: of the last change of any kind. content_type_timestamp: data_timestamp when
-    no POST changed the type.
+    timestamp: The time of the last change of any kind.
+    content_type_timestamp: Equal to data_timestamp unless a POST has changed the content type.
+    headers: WSGI strings by lower-case name, including content-type, etag, content-length and sysmeta, but no
+    timestamps.
     """
 
     address: ObjectAddress
@@ -89,18 +93,18 @@ class StoredObject:
 
     @property
     def crc32c(self) -> int | None:
-        """What the body must have; None for an object written by somebody who does not note it."""
+        """The expected CRC32C of the body, or None if the object was written by software that does not record one."""
         return parse_crc(self.headers.get(CRC_HEADER))
 
     @property
     def delete_at_s(self) -> int | None:
-        """X-Delete-At in seconds since 1970; None when the object does not expire."""
+        """X-Delete-At in seconds since 1970, or None if the object does not expire."""
         text = self.headers.get("x-delete-at", "")
         return int(text) if text.isascii() and text.isdigit() else None
 
     def is_expired(self, now: Timestamp) -> bool:
-        moment = self.delete_at_s
-        return moment is not None and moment <= now.seconds
+        delete_at_s = self.delete_at_s
+        return delete_at_s is not None and delete_at_s <= now.seconds
 
     def close(self) -> None:
         self.body.close()
@@ -113,23 +117,26 @@ class StoredObject:
 
 
 class Writer(Protocol):
-    """One upload: bytes, then commit(). Leaving the `with` without commit leaves nothing behind."""
+    """One upload: calls to write(), followed by commit(). Leaving the `with` block without a commit discards it."""
 
     @property
     def size(self) -> int:
-        """Bytes written so far."""
+        """The number of bytes written so far."""
 
     @property
     def crc32c(self) -> int:
-        """Of the bytes written so far."""
+        """The CRC32C of the bytes written so far."""
 
     @property
     def ends_quickly(self) -> bool:
-        """Whether commit() is quick: little is left to bring to the disk, and there was nothing of the object's
-        name when the upload began, for to remove what is large takes long."""
+        """Whether commit() will be quick.
+
+        That requires that little data is left to flush, and that nothing was stored under the object's name when the
+        upload began, because removing a large file takes long.
+        """
 
     def write(self, data: bytes | memoryview) -> None:
-        """Raises InsufficientStorage."""
+        """Appends data to the body. Raises InsufficientStorage."""
 
     def commit(
         self,
@@ -139,11 +146,13 @@ class Writer(Protocol):
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        """Make it the object, durably, and remove what it supersedes. headers: content-type, etag and what else is to
-        be kept; the engine adds timestamp, length, checksum and name. Once this returns, no crash loses the object.
-        After Promised it may be tried again.
+        """Durably stores the upload as the object, and removes what it supersedes.
 
-        Raises InsufficientStorage, Promised, LostPromise."""
+        Once this returns, no crash can lose the object. `headers` holds content-type, etag and any other metadata to
+        store. The engine adds the timestamp, length, checksum and name.
+
+        Raises InsufficientStorage, Promised or LostPromise. After Promised, the call may be retried.
+        """
 
     def __enter__(self) -> Self: ...
 
@@ -153,7 +162,10 @@ class Writer(Protocol):
 
 
 class ChangeMark(Protocol):
-    """Says on a device since when its process has had changes open (storage/unreported.py)."""
+    """A record on a drive of the time since which a process has had unfinished changes there.
+
+    See storage/files/outbox/intent_markers.py.
+    """
 
     def set(self, since_ns: int, is_idle: bool) -> None: ...
 
@@ -163,20 +175,26 @@ class ChangeMark(Protocol):
 
 
 class Engine(Protocol):
-    """Whatever writes raises Promised while a promise to another write is in the way; LostPromise when it is
-    Order.PROMISED and there is none to it; and, unless it is Order.BY_DATE, Conflict when something later is there."""
+    """The objects on the drives of one node.
+
+    Every method that writes an object can raise these errors:
+
+    Promised: A promise to another write blocks this write.
+    LostPromise: The order is Order.PROMISED, but the write holds no valid promise.
+    Conflict: The order is not Order.BY_DATE, and a newer version is stored.
+    """
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
-        """Raises DeviceUnavailable, NameCollision, and Corrupt after quarantining what it names."""
+        """Opens an object. Raises DeviceUnavailable, NameCollision, or Corrupt after quarantining the object."""
 
     def live(self, address: ObjectAddress) -> LiveSet:
-        """The names in effect: how new the object is. No file is opened. Raises DeviceUnavailable."""
+        """Returns the live set of an object, with its timestamps, without opening a file. Raises DeviceUnavailable."""
 
     def check_room(self, device: str, incoming_bytes: int) -> None:
-        """Raises InsufficientStorage when an upload of so many bytes would touch the device's reserve."""
+        """Raises InsufficientStorage if an upload of this size would reach the drive's reserve."""
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
-        """Begin an upload; size_bytes: how much will come, None when not known. Raises InsufficientStorage."""
+        """Begins an upload of size_bytes, which is None if the size is unknown. Raises InsufficientStorage."""
 
     def store(
         self,
@@ -189,9 +207,10 @@ class Engine(Protocol):
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        """An upload that is all here: as create(), write() and commit() in one go. crc: the CRC32C of the body.
+        """Stores a body that is complete in memory, like create(), write() and commit() in one call.
 
-        Raises InsufficientStorage."""
+        `crc` is the CRC32C of the body. Raises InsufficientStorage.
+        """
 
     def post(
         self,
@@ -203,8 +222,10 @@ class Engine(Protocol):
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        """Replace the user metadata. headers: the complete new set, with content-type when content_type_timestamp says
-        when that was set."""
+        """Replaces the user metadata.
+
+        `headers` is the complete new set. It includes content-type if content_type_timestamp says when that was set.
+        """
 
     def delete(
         self,
@@ -214,23 +235,34 @@ class Engine(Protocol):
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        """Write a tombstone, whether there is an object or not. Works on a device whose reserve is used up."""
+        """Writes a tombstone, whether or not the object exists.
+
+        This works even if the drive has reached its reserve.
+        """
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-        """Promise to a write with this timestamp that nothing comes before it any more, for a few seconds and as long
-        as the object stays as it is (storage/promises.py). data, touched: of its body and of its last change, the
-        newest that the caller knows of. Raises Conflict when there is something newer, Promised while another write
-        was promised the same."""
+        """Promises the write with this timestamp that no write with an earlier timestamp will be accepted.
+
+        The promise lasts for a few seconds, and only while the object is unchanged (storage/files/promises.py).
+
+        data: The newest timestamp of a body or tombstone that the caller knows of.
+        touched: The newest timestamp of any change that the caller knows of.
+
+        Raises Conflict if a newer version is stored, and Promised while another write holds a promise.
+        """
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
-        """That write will not come."""
+        """Releases the promise to the write with this timestamp, which will not arrive."""
 
     def unkept(self, address: ObjectAddress) -> list[Unkept]:
-        """Writes that were promised, and have neither come nor been withdrawn: the last one, and the latest before."""
+        """Returns the promises that were neither fulfilled nor released: the last one, and the newest before it."""
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
-        """Set the object aside; where it went, None when it was gone. seen: data timestamp of what was found damaged;
-        when something else is there by now, that stays."""
+        """Moves an object to quarantine, and returns its new location, or None if nothing was moved.
+
+        seen: The data timestamp of the version that was found corrupt. If another version has replaced it, that one
+        stays.
+        """
 
     def hashes(
         self,
@@ -241,19 +273,24 @@ class Engine(Protocol):
         *,
         relist: bool = False,
     ) -> dict[str, str]:
-        """Suffix → hash of a partition, {} when it is not there. relist: look which suffixes there are, and do not
-        believe the digests that say so."""
+        """Returns the hash of each suffix of a partition, or {} if the partition does not exist.
+
+        relist: Lists the suffix directories instead of trusting the stored hashes to name them all.
+        """
 
     def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> Overlooked:
-        """Suffixes that are to be hashed again though nothing says so (storage/overlooked.py)."""
+        """Scrubs a partition, and returns the suffixes that need rehashing although they are not invalidated.
+
+        See storage/files/scrub.py.
+        """
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
-        """Have these suffixes hashed again; nothing when the partition is not there."""
+        """Marks suffixes for rehashing. Does nothing if the partition does not exist."""
 
     def defer(
         self, device: str, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
     ) -> None:
-        """Keep a container row for the updater, durably."""
+        """Durably stores a container update as an async pending, for the object updater."""
 
     def mark(self, device: str, since_ns: int) -> ChangeMark:
-        """A new mark of this process on a device, with changes open since then; durable."""
+        """Durably creates this process's intent marker on a drive, with changes open since since_ns."""

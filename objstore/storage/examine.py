@@ -1,7 +1,7 @@
-"""Opening whatever a hash directory holds, without knowing its name: how an auditor comes to an object.
+"""Opens the object in a hash directory without knowing its name, as the auditor has to.
 
-A reader knows the name and finds the directory; here the directory is known, and the name is one of the things that
-may be wrong. Used by object/passes/audit.py, in native threads of the device.
+A reader derives the directory from the name. The auditor starts from the directory, and the stored name is one of the
+things that it verifies. object/passes/audit/daemon.py calls these functions in native threads of the drive.
 """
 
 from __future__ import annotations
@@ -20,7 +20,11 @@ from objstore.storage.verdict import metadata_verdict
 
 
 class Damaged(Exception):
-    """What is stored is not what was written. data: the file it was found in, as it was then; reason: for the log."""
+    """The stored object differs from what was written.
+
+    data: The .data file that was live when the corruption was found.
+    reason: The text for the log.
+    """
 
     def __init__(self, data: File, reason: str) -> None:
         super().__init__(reason)
@@ -29,7 +33,7 @@ class Damaged(Exception):
 
 
 def data_size(directory: str) -> int | None:
-    """Bytes of the .data file in effect; None when there is none. Raises OSError."""
+    """Returns the size of the live .data file, or None if there is none. Raises OSError."""
     data = _data(directory)
     if data is None:
         return None
@@ -40,9 +44,9 @@ def data_size(directory: str) -> int | None:
 
 
 def examine(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress) -> StoredObject | Absent:
-    """The object in a hash directory, everything about it checked but its body. address: its name is not used.
+    """Opens the object in a hash directory, and verifies everything except its body. `address.name` is ignored.
 
-    Raises Damaged; OSError for a disk that does not say.
+    Raises AuditFailure if the object is corrupt, and OSError if the drive cannot be read.
     """
     for attempt in range(MAX_LISTINGS):
         data = _data(directory)
@@ -51,17 +55,17 @@ def examine(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress
         try:
             return _opened(fs, secrets, directory, address, data)
         except (FileNotFoundError, OverflowMissing) as error:
-            # Replaced between the listing and the opening; on the last attempt a side file is truly missing.
+            # The object was replaced after the listing. On the last attempt, an overflow file is really missing.
             if attempt == MAX_LISTINGS - 1 and isinstance(error, OverflowMissing):
                 raise Damaged(data, error.reason) from None
         except BadMetadata as error:
             raise Damaged(data, error.reason) from None
-    # Written to faster than we can look: somebody else's object, and in good health.
+    # The object is replaced faster than it can be opened, so it is in active use and needs no audit now.
     return Absent()
 
 
 def remove_rsync_temporaries(fs: Fs, directory: str, rules: CleaningRules, age_s: float) -> int:
-    """Remove what interrupted rsyncs left in a hash directory longer than age_s ago; how many files."""
+    """Removes the leftovers of interrupted rsyncs that are older than age_s, and returns their number."""
     removed = 0
     for name in resolve(os.listdir(directory)).unexpected:
         path = f"{directory}/{name}"
@@ -85,7 +89,7 @@ def _opened(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress
     except DamagedObject as error:
         raise Damaged(data, error.reason) from None
     except OtherName:
-        # Another name of the same hash replaced it just now: not damage, and the next pass sees it.
+        # An object with the same hash has just replaced it. That is not corruption, and the next pass audits it.
         return Absent()
 
 

@@ -1,17 +1,18 @@
-"""Suffix hashes: what two replicas of a partition compare instead of their files. See doc/formats/objects.md.
+"""Suffix hashes, which two replicas of a partition compare instead of their files. See doc/formats/objects.md.
 
-    hashes.pkl        suffix → MD5 over the names in effect, or None (changed since; compute again), and
-                      valid (bool), updated (seconds)
-    hashes.invalid    one suffix a line, appended at every change since hashes.pkl was last brought up to date
-    .lock             flock: held to append, to fold hashes.invalid into hashes.pkl, and to give a new file its name
+    hashes.pkl        suffix → MD5 over the live files' names, or None if it must be recomputed;
+                      also valid (bool) and updated (seconds)
+    hashes.invalid    one suffix per line, appended on every change since hashes.pkl was last updated
+    .lock             flock: held to append, to merge hashes.invalid into hashes.pkl, and to link a new file
 
-Invariants, in the face of other processes (Swift's own among them) and of a power cut:
-1. A suffix is listed before a change to it can be seen, and both happen under one hold of the lock: whoever folds the
-   list either does it before (and the suffix is listed again) or sees the change.
-2. While hashes.pkl exists, every line of hashes.invalid is durable. Otherwise a power cut could keep the new file and
-   lose the line, and a stale digest would never be compared again. Without hashes.pkl there is no digest to be stale.
-3. A digest is stored only if hashes.pkl is still the one whose list of changes it was computed from; or it is
-   computed and stored under one hold of the lock.
+These invariants hold despite concurrent processes, including Swift's, and despite power failures:
+
+1. A suffix is invalidated before a change to it becomes visible, and both happen within one hold of the lock. A process
+   that merges the list either does so earlier, and the suffix is then listed again, or it sees the change.
+2. While hashes.pkl exists, every line of hashes.invalid is durable. Otherwise a power failure could keep the new file
+   and lose the line, and the stale hash would never be recomputed. Without hashes.pkl, no hash can be stale.
+3. A hash is stored only if hashes.pkl has not changed since the invalidations from which it was computed were read, or
+   if it is computed and stored within one hold of the lock.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ from objstore.storage.resolve import DATA, META, TOMBSTONE, LiveSet
 PICKLE, INVALID, LOCK = "hashes.pkl", "hashes.invalid", ".lock"
 LOCK_TIMEOUT_S = 10.0
 MAX_ATTEMPTS = 3
-"""How often digests are computed again because hashes.pkl changed meanwhile, before they are used without storing."""
+"""The maximum number of computations while hashes.pkl keeps changing. The last result is then used without storing."""
 FEW_SUFFIXES = 16
-"""So many are hashed under the partition's lock."""
+"""Up to this many suffixes are hashed under the partition's lock."""
 
 _SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
@@ -48,17 +49,19 @@ def is_suffix(text: str) -> bool:
 
 
 class PartitionHashes:
-    """The suffix hashes of one partition directory, which exists."""
+    """The suffix hashes of one existing partition directory."""
 
     def __init__(self, fs: Fs, directory: str) -> None:
         self._fs = fs
         self._directory = directory
 
     def changing(self, suffix: str, unsynced: Sequence[int] = ()) -> AbstractContextManager[None]:
-        """Hold the partition's lock with the suffix listed as changed; names appear and vanish inside only. unsynced:
-        what has to be durable by then, too.
+        """Returns a context manager that holds the partition's lock and has invalidated a suffix.
 
-        Raises LockTimeout, and FileNotFoundError when the partition directory has gone."""
+        Files may be linked and unlinked only inside it. `unsynced` lists further descriptors to sync on entry.
+
+        Raises LockTimeout, or FileNotFoundError if the partition directory has been removed.
+        """
         return _Changing(self, suffix, unsynced)
 
     def invalidate(self, suffixes: Collection[str]) -> None:
@@ -74,14 +77,14 @@ class PartitionHashes:
         recalculate: Collection[str] = (),
         list_all: bool = False,
     ) -> dict[str, str]:
-        """Suffix → hash of every suffix that holds something, computing what is invalid or in `recalculate`.
+        """Returns the hash of every non-empty suffix. Recomputes those that are invalid or in `recalculate`.
 
-        list_all: look for suffix directories that hashes.pkl does not know. set_aside(path): quarantine for what is in
-        the place of a hash directory and is none.
+        set_aside: Quarantines the path of a file that is found where a hash directory should be.
+        list_all: Also looks for suffix directories that hashes.pkl does not list.
         """
 
         def wanted(stored: SuffixHashes, is_valid: bool) -> SuffixHashes:
-            """With None for what is to be computed."""
+            """Returns the stored hashes, with None for each suffix that must be computed."""
             hashes = dict(stored)
             if list_all or not is_valid:
                 hashes = {name: stored.get(name) for name in _listed(self._directory) if is_suffix(name)}
@@ -106,8 +109,10 @@ class PartitionHashes:
         rules: CleaningRules,
         set_aside: Callable[[str], object],
     ) -> dict[str, str] | None:
-        """Digests that are computed under the lock, so that hashes.pkl is written once and not twice: that is most of
-        what replication costs a write. None where too many have changed for that."""
+        """Computes the hashes under the lock, or returns None if too many suffixes have changed for that.
+
+        hashes.pkl is then written once instead of twice. Writing it is most of the replication cost of a write.
+        """
 
         def few() -> SuffixHashes | None:
             stored, is_valid = self._load()
@@ -116,7 +121,7 @@ class PartitionHashes:
 
         if (hashes := few()) is None:
             return None
-        # Without the lock first: writers are not to wait for the disk, nor for cleaning.
+        # Run once without the lock, so that writers do not wait for disk reads or for cleaning.
         self._computed(hashes, rules, set_aside, self._remove_empty)
         with self.locked():
             if (hashes := few()) is None:
@@ -133,45 +138,47 @@ class PartitionHashes:
         set_aside: Callable[[str], object],
         remove_empty: Callable[[str], object],
     ) -> dict[str, str]:
-        """With a digest for each None, or without a suffix that has none."""
+        """Returns the hashes with each None computed. A suffix that has no hash is omitted."""
         found = dict(hashes)
         for suffix in sorted(suffix for suffix, digest in hashes.items() if digest is None):
             found[suffix] = hash_suffix(self._fs, f"{self._directory}/{suffix}", rules, set_aside, remove_empty)
         return {suffix: digest for suffix, digest in found.items() if digest is not None}
 
     def changed(self) -> set[str]:
-        """What hashes.invalid lists."""
+        """Returns the suffixes that hashes.invalid lists."""
         listed = (self._fs.content(f"{self._directory}/{INVALID}") or b"").decode("ascii", "replace").split("\n")
         return set(filter(is_suffix, listed))
 
     def _remove_empty(self, directory: str) -> None:
-        """Under the lock: a writer that finds its directory gone makes it again and names its file under one hold."""
+        """Removes an empty directory under the lock, so that a writer can recreate it and link its file atomically."""
         with self.locked():
             self._fs.remove_directory(directory)
 
     def locked(self) -> AbstractContextManager[None]:
-        """Raises LockTimeout, and FileNotFoundError when the partition directory has gone."""
+        """Returns the partition's lock. Entering it raises LockTimeout, or FileNotFoundError without the directory."""
         return self._fs.lock(f"{self._directory}/{LOCK}", LOCK_TIMEOUT_S)
 
     def list_changed(self, suffix: str, unsynced: Sequence[int] = ()) -> None:
-        """Append to hashes.invalid unless it is there; durable when there is a hashes.pkl. Under the lock. unsynced:
-        other files, made durable in one go with it."""
+        """Appends a suffix to hashes.invalid unless it is already listed. The caller must hold the lock.
+
+        The line is synced if hashes.pkl exists. `unsynced` lists other files to sync in the same call.
+        """
         line = f"{suffix}\n".encode()
         fd, is_new = self._fs.open_list(f"{self._directory}/{INVALID}")
         try:
-            must_last = False
-            if is_new or not _holds(self._fs.rest(fd), line):
+            must_sync = False
+            if is_new or not _contains_line(self._fs.rest(fd), line):
                 self._fs.write(fd, line)
-                must_last = os.access(f"{self._directory}/{PICKLE}", os.F_OK)
-            if must_last or unsynced:
-                self._fs.sync_together([*unsynced, fd] if must_last else unsynced)
+                must_sync = os.access(f"{self._directory}/{PICKLE}", os.F_OK)
+            if must_sync or unsynced:
+                self._fs.sync_together([*unsynced, fd] if must_sync else unsynced)
         finally:
             os.close(fd)
-        if is_new and must_last:
+        if is_new and must_sync:
             self._fs.sync_directory(self._directory)
 
     def _fold(self) -> tuple[SuffixHashes, bool]:
-        """Bring the list of changes into hashes.pkl; (what that now says, whether it knows every suffix)."""
+        """Merges hashes.invalid into hashes.pkl. Returns the hashes, and whether they cover every suffix."""
         with self.locked():
             hashes, is_valid = self._load()
             changed = self.changed()
@@ -190,7 +197,7 @@ class PartitionHashes:
             os.close(fd)
 
     def _store(self, expected: SuffixHashes, was_valid: bool, hashes: Mapping[str, str], now: Timestamp) -> bool:
-        """Replace hashes.pkl, unless somebody else did since; then False."""
+        """Replaces hashes.pkl. Returns False without writing if another process has changed it in the meantime."""
         with self.locked():
             if self._load() != (expected, was_valid):
                 return False
@@ -198,7 +205,7 @@ class PartitionHashes:
             return True
 
     def _load(self) -> tuple[SuffixHashes, bool]:
-        """(hashes, valid); nothing and False when hashes.pkl is missing or not as it should be."""
+        """Returns the stored hashes and their `valid` flag, or ({}, False) if hashes.pkl is missing or malformed."""
         content = self._fs.content(f"{self._directory}/{PICKLE}")
         if content is None:
             return {}, False
@@ -241,17 +248,20 @@ class _Changing:
 
 
 def partition_stamp(directory: str, now_s: float) -> bytes:
-    """The stamp of a partition (runtime/stamps.py): moves with every change that its digests have to show. UNSETTLED
-    while hashes.invalid lists one. now_s: wall time."""
+    """Returns the change token of a partition (runtime/disk/change_tokens.py). now_s is the wall-clock time.
+
+    The token changes with every change that affects the suffix hashes. It is UNSTABLE while hashes.invalid is not
+    empty.
+    """
     try:
         listed = os.stat(f"{directory}/{INVALID}")
     except OSError:
         return stamp_of(directory, now_s)
-    # Emptied when the list is used up, with a new hashes.pkl beside it.
+    # The list is truncated after it has been merged into a new hashes.pkl.
     return UNSETTLED if listed.st_size else stamp_of(directory, now_s, listed.st_ctime_ns)
 
 
-def _holds(lines: bytes, line: bytes) -> bool:
+def _contains_line(lines: bytes, line: bytes) -> bool:
     return lines.startswith(line) or b"\n" + line in lines
 
 
@@ -262,10 +272,11 @@ def hash_suffix(
     set_aside: Callable[[str], object],
     remove_empty: Callable[[str], object],
 ) -> str | None:
-    """The hash of one suffix directory after cleaning it; None when nothing is left, and then it is removed.
+    """Cleans one suffix directory and returns its hash. If it is then empty, removes it and returns None.
 
-    None as well when all that is left is POSTs whose data is not here: no other copy can be brought those alone, so a
-    hash of them would differ for good."""
+    Also returns None if only POSTs without data remain. These cannot be replicated on their own, so a hash that
+    included them would differ permanently.
+    """
     digest, is_empty, is_counted = hashlib.md5(usedforsecurity=False), True, False
     for name in sorted(_listed(directory)):
         path = f"{directory}/{name}"
@@ -292,10 +303,11 @@ def hash_suffix(
 
 
 def hash_parts(live: LiveSet) -> list[str]:
-    """What one hash directory adds to its suffix's hash: timestamps and kinds in effect, in this order.
+    """Returns what one hash directory contributes to its suffix hash: the live timestamps and file types, in order.
 
-    A POST without its data serves nobody and is not in effect: it stays behind on a copy that took it before it heard
-    of a DELETE that was older."""
+    A POST without data is never served and does not count. It is left behind on a replica that accepted the POST before
+    it received an older DELETE.
+    """
     if live.data is None:
         return [live.tombstone.timestamp.internal + TOMBSTONE] if live.tombstone is not None else []
     parts = [live.meta.timestamp.internal + META] if live.meta is not None else []

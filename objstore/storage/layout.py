@@ -1,13 +1,13 @@
-"""Where things lie on a device: names to paths, nothing else. See doc/formats/names.md.
+"""The directory layout of a drive. This module only maps names to paths. See doc/formats/names.md.
 
-    <device>/objects[-N]/<partition>/<suffix>/<hash>/      the files of one object (resolve.py says which count)
-    <device>/objects[-N]/<partition>/hashes.pkl …          what replication compares (hashes.py)
-    <device>/async_pending[-N]/<suffix>/<hash>-<ts>        container rows still to be sent (pending.py)
-    <device>/tmp[-N]/                                      files on their way to a name, and promises (promises.py)
-    <device>/quarantined/objects[-N]/<hash>[-<uuid>]       what was found damaged (quarantine.py)
-    <device>/untold/<mark>                                 since when names may lack their rows (unreported.py)
+    <device>/objects[-N]/<partition>/<suffix>/<hash>/   the files of one object (resolve.py selects the live ones)
+    <device>/objects[-N]/<partition>/hashes.pkl …       the suffix hashes that replication compares (hashes.py)
+    <device>/async_pending[-N]/<suffix>/<hash>-<ts>     container updates still to be sent (outbox/pending.py)
+    <device>/tmp[-N]/                                   temporary files, and promises (promises.py)
+    <device>/quarantined/objects[-N]/<hash>[-<uuid>]    corrupt objects (quarantine.py)
+    <device>/untold/<marker>                            intent markers (outbox/intent_markers.py)
 
-Paths are str: they go straight into system calls, thousands of times a second.
+Paths are str, because they are passed directly to system calls thousands of times per second.
 """
 
 from __future__ import annotations
@@ -19,9 +19,11 @@ from objstore.core.policy import policy_directory
 
 
 class ObjectAddress(NamedTuple):
-    """One object on one device. device: its name. partition: as it stands in the request, text. hash_hex: of the name.
+    """The address of one object on one drive. It does not imply that the drive is usable or that the object exists.
 
-    Nothing here says that the device is usable or the object exists.
+    device: The name of the drive.
+    partition: The partition number, as the text in the request.
+    hash_hex: The hash of the object's name.
     """
 
     device: str
@@ -36,7 +38,7 @@ class ObjectAddress(NamedTuple):
 
 
 class DeviceLayout(NamedTuple):
-    """The directories of one device. path: where it is mounted."""
+    """The directories of the drive that is mounted at `path`."""
 
     path: str
 
@@ -47,7 +49,7 @@ class DeviceLayout(NamedTuple):
         return f"{self.data(policy_index)}/{partition}"
 
     def object(self, address: ObjectAddress) -> str:
-        """The hash directory."""
+        """Returns the hash directory of an object."""
         return f"{self.partition(address.policy_index, address.partition)}/{address.suffix}/{address.hash_hex}"
 
     def temporary(self, policy_index: int) -> str:

@@ -1,7 +1,8 @@
-"""MemoryEngine: the engine's contract without a disk, for tests of everything above it.
+"""An Engine that keeps objects in memory, for tests of the layers above it.
 
-It keeps the same file names as DiskEngine, with their metadata and bodies, in dicts, and lets the same pure rules
-(resolve, merge, hash_parts) decide; so what a test learns here holds there. One process, no durability.
+It keeps the same file names as DiskEngine in dictionaries, with their metadata and bodies. It applies the same pure
+rules (resolve, metadata_merge, hash_parts), so test results carry over to DiskEngine. It serves one process and is not
+durable.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ class MemoryBody:
 
 @dataclass(slots=True)
 class MemoryMark:
-    """values: all that it said, (since_ns, is_idle)."""
+    """An intent marker in memory. `values` is the history of its (since_ns, is_idle) values."""
 
     values: list[tuple[int, bool]]
     is_abandoned: bool = False
@@ -86,27 +87,32 @@ class MemoryMark:
 
 
 _Directory = dict[str, MemoryFile]
-_Place = tuple[str, int, str, str]
+_Key = tuple[str, int, str, str]
 
 
 @dataclass
 class MemoryEngine:
-    """devices: names that are there. reclaim_age_s: as on disk. deferred: what defer() kept, marks: what mark() made,
-    oldest first."""
+    """The in-memory Engine.
+
+    devices: The names of the drives that exist.
+    reclaim_age_s: How long tombstones are kept.
+    deferred: The updates that defer() has stored, oldest first.
+    marks: The intent markers that mark() has created, oldest first.
+    """
 
     devices: Iterable[str]
     clock: Clock
     reclaim_age_s: float = 604_800.0
-    directories: dict[_Place, _Directory] = field(default_factory=dict)
+    directories: dict[_Key, _Directory] = field(default_factory=dict)
     quarantined: list[_Directory] = field(default_factory=list)
-    promises: dict[_Place, Promise] = field(default_factory=dict)
-    earlier_promises: dict[_Place, Promise] = field(default_factory=dict)
+    promises: dict[_Key, Promise] = field(default_factory=dict)
+    earlier_promises: dict[_Key, Promise] = field(default_factory=dict)
     deferred: list[tuple[str, int, str, Timestamp, DeferredUpdate]] = field(default_factory=list)
     marks: list[MemoryMark] = field(default_factory=list)
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         self._check(address.device)
-        files = self.directories.get(_place(address), {})
+        files = self.directories.get(_key_of(address), {})
         live = resolve(files)
         if live.data is None:
             return Absent(live.tombstone.timestamp if live.tombstone else None)
@@ -126,7 +132,7 @@ class MemoryEngine:
 
     def live(self, address: ObjectAddress) -> LiveSet:
         self._check(address.device)
-        return resolve(self.directories.get(_place(address), {}))
+        return resolve(self.directories.get(_key_of(address), {}))
 
     def check_room(self, device: str, incoming_bytes: int) -> None:
         self._check(device)
@@ -147,8 +153,8 @@ class MemoryEngine:
         order: Order = Order.BY_DATE,
     ) -> None:
         self._admit(address, timestamp, order)
-        kept = data_headers(timestamp, headers, len(body), crc)
-        self.put_file(address, data_name(timestamp), MemoryFile(kept, bytes(body)))
+        stored = data_headers(timestamp, headers, len(body), crc)
+        self.put_file(address, data_name(timestamp), MemoryFile(stored, bytes(body)))
 
     def post(
         self,
@@ -161,10 +167,10 @@ class MemoryEngine:
         order: Order = Order.BY_DATE,
     ) -> None:
         self._admit(address, timestamp, order, is_post=True)
-        kept = {TIMESTAMP: timestamp.internal, **headers}
+        stored = {TIMESTAMP: timestamp.internal, **headers}
         if content_type_timestamp is not None:
-            kept[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
-        self.put_file(address, meta_name(timestamp, content_type_timestamp), MemoryFile(kept))
+            stored[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
+        self.put_file(address, meta_name(timestamp, content_type_timestamp), MemoryFile(stored))
 
     def delete(
         self,
@@ -178,41 +184,43 @@ class MemoryEngine:
         self.put_file(address, tombstone_name(timestamp), MemoryFile({TIMESTAMP: timestamp.internal}))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-        live, machine = self.live(address), self._machine()
+        live, now = self.live(address), self._boot_time()
         refuse_newer(address.name, live, timestamp, data, touched)
-        found = self.promises.get(_place(address))
-        if found is not None and found.holds_off(machine):
+        found = self.promises.get(_key_of(address))
+        if found is not None and found.holds_off(now):
             raise Promised(address.name, found.timestamp)
-        if found is not None and found.is_later_than(self.earlier_promises.get(_place(address))):
-            self.earlier_promises[_place(address)] = found
-        self.promises[_place(address)] = Promise(timestamp, machine.now_s, machine.boot, live.names)
+        if found is not None and found.is_later_than(self.earlier_promises.get(_key_of(address))):
+            self.earlier_promises[_key_of(address)] = found
+        self.promises[_key_of(address)] = Promise(timestamp, now.now_s, now.boot, live.names)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         for promises in (self.promises, self.earlier_promises):
-            found = promises.get(_place(address))
+            found = promises.get(_key_of(address))
             if found is not None and found.timestamp == timestamp:
-                del promises[_place(address)]
+                del promises[_key_of(address)]
 
     def unkept(self, address: ObjectAddress) -> list[Unkept]:
-        return unkept(self.promises.get(_place(address)), self.earlier_promises.get(_place(address)), self._machine())
+        return unkept(
+            self.promises.get(_key_of(address)), self.earlier_promises.get(_key_of(address)), self._boot_time()
+        )
 
     def _admit(self, address: ObjectAddress, timestamp: Timestamp, order: Order, *, is_post: bool = False) -> None:
-        found = self.promises.get(_place(address))
-        Admission(timestamp, order, self._machine, is_post).check(found, address.name, lambda: self.live(address))
+        found = self.promises.get(_key_of(address))
+        Admission(timestamp, order, self._boot_time, is_post).check(found, address.name, lambda: self.live(address))
         if order is Order.PROMISED:
-            del self.promises[_place(address)]
+            del self.promises[_key_of(address)]
 
-    def _machine(self) -> Machine:
+    def _boot_time(self) -> Machine:
         return Machine("memory", self.clock.monotonic())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
-        files = self.directories.get(_place(address))
+        files = self.directories.get(_key_of(address))
         if files is None:
             return None
         data = resolve(files).data
         if seen is not None and (data is None or data.timestamp != seen):
             return None
-        del self.directories[_place(address)]
+        del self.directories[_key_of(address)]
         self.quarantined.append(files)
         return address.hash_hex
 
@@ -227,11 +235,11 @@ class MemoryEngine:
     ) -> dict[str, str]:
         self._check(device)
         digests: dict[str, hashlib._Hash] = {}
-        for place in sorted(place for place in self.directories if place[:3] == (device, policy_index, partition)):
-            self._reclaim(place)
-            parts = hash_parts(resolve(self.directories[place]))
+        for key in sorted(key for key in self.directories if key[:3] == (device, policy_index, partition)):
+            self._reclaim(key)
+            parts = hash_parts(resolve(self.directories[key]))
             if parts:
-                digest = digests.setdefault(suffix_of(place[3]), hashlib.md5(usedforsecurity=False))
+                digest = digests.setdefault(suffix_of(key[3]), hashlib.md5(usedforsecurity=False))
                 digest.update("".join(parts).encode())
         return {suffix: digest.hexdigest() for suffix, digest in digests.items()}
 
@@ -254,18 +262,18 @@ class MemoryEngine:
         return self.marks[-1]
 
     def put_file(self, address: ObjectAddress, name: str, file: MemoryFile) -> None:
-        """Give a file its name and remove what it supersedes."""
+        """Stores a file and removes the files that it supersedes."""
         self._check(address.device)
-        files = self.directories.setdefault(_place(address), {})
+        files = self.directories.setdefault(_key_of(address), {})
         files[name] = file
         for obsolete in resolve(files).obsolete:
             del files[obsolete]
 
-    def _reclaim(self, place: _Place) -> None:
-        files = self.directories[place]
+    def _reclaim(self, key: _Key) -> None:
+        files = self.directories[key]
         live = resolve(files)
-        lonely = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
-        for file in lonely:
+        reclaimable = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
+        for file in reclaimable:
             if file is not None and self.clock.now().seconds - file.timestamp.seconds > self.reclaim_age_s:
                 del files[file.name]
 
@@ -280,7 +288,7 @@ class _MemoryWriter:
         self._address = address
         self._content = bytearray()
         self._crc = EMPTY
-        self.ends_quickly = _place(address) not in engine.directories
+        self.ends_quickly = _key_of(address) not in engine.directories
 
     @property
     def size(self) -> int:
@@ -313,5 +321,5 @@ class _MemoryWriter:
         return None
 
 
-def _place(address: ObjectAddress) -> _Place:
+def _key_of(address: ObjectAddress) -> _Key:
     return address.device, address.policy_index, address.partition, address.hash_hex

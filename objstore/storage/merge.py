@@ -1,9 +1,11 @@
-"""The metadata of an object that was POSTed to: what comes from the .meta and what stays with the .data. Pure.
+"""The pure rules that merge the metadata of an object's POST (.meta) with that of its PUT (.data).
 
-See doc/formats/objects.md. A POST replaces all user metadata; what describes the body, and sysmeta, cannot be posted.
-X-Object-Manifest stands between, because it says what the object reads as. A POST that does not name it leaves it; what
-one says that does counts until the body is replaced. MANIFEST_AT tells when that was, and later POSTs take both over
-(object/handlers/post.py).
+A POST replaces all user metadata. It cannot change sysmeta or the headers that describe the body. See
+doc/formats/objects.md.
+
+X-Object-Manifest is a special case, because it determines what a GET returns. A POST without this header leaves it
+unchanged, and a POST with it sets a value that applies until the body is replaced. MANIFEST_AT records the time of that
+POST, and later POSTs carry both headers forward (object/handlers/post.py).
 """
 
 from __future__ import annotations
@@ -19,20 +21,24 @@ MANIFEST = "x-object-manifest"
 MANIFEST_AT = "x-object-transient-sysmeta-objstore-manifest-at"
 _TIMESTAMP = "x-timestamp"
 _LEFT_OUT = frozenset({_TIMESTAMP, "content-type-timestamp", MANIFEST_AT})
-_MERGED_APART = _LEFT_OUT | {MANIFEST}
+_MERGED_SEPARATELY = _LEFT_OUT | {MANIFEST}
 
 
 def stays_with_data(name: str) -> bool:
-    """Whether a header belongs to the body and survives every POST."""
+    """Returns whether a header belongs to the body and therefore survives every POST."""
     return name in _STAYS or name.startswith(_SYSMETA)
 
 
 def merged(
     data: Mapping[str, str], meta: Mapping[str, str], content_type: str | None, data_at: Timestamp
 ) -> dict[str, str]:
-    """Headers in effect, timestamps left out. content_type: of the newest POST that set one, None when the data's own
-    is newer."""
-    result = {name: value for name, value in meta.items() if name not in _MERGED_APART and not stays_with_data(name)}
+    """Returns the effective headers, without timestamps.
+
+    content_type: The type from the newest POST that set one, or None if the type of the PUT is newer.
+    """
+    result = {
+        name: value for name, value in meta.items() if name not in _MERGED_SEPARATELY and not stays_with_data(name)
+    }
     result.update((name, value) for name, value in data.items() if stays_with_data(name))
     result.update(_manifest(data, meta, data_at))
     effective = content_type if content_type is not None else data.get(_CONTENT_TYPE)
@@ -44,8 +50,8 @@ def merged(
 
 
 def _manifest(data: Mapping[str, str], meta: Mapping[str, str], data_at: Timestamp) -> dict[str, str]:
-    """X-Object-Manifest in effect, if any; with MANIFEST_AT where a POST has the say."""
-    # Others write no MANIFEST_AT: a POST of theirs that has a manifest named it itself.
+    """Returns the effective X-Object-Manifest, if any, together with MANIFEST_AT if a POST determines it."""
+    # Other implementations write no MANIFEST_AT. If their POST has a manifest header, that POST set it.
     named_at = meta.get(MANIFEST_AT) or (meta.get(_TIMESTAMP) if MANIFEST in meta else None)
     if named_at is None or Timestamp.parse(named_at) <= data_at:
         return {MANIFEST: data[MANIFEST]} if data.get(MANIFEST) else {}
@@ -59,7 +65,7 @@ def without_timestamps(data: Mapping[str, str]) -> dict[str, str]:
 def posted_type(
     meta: Mapping[str, str], meta_type_at: Timestamp | None, data_at: Timestamp
 ) -> tuple[str, Timestamp] | None:
-    """(content type, when) that a POST left in effect, or None when the data's own counts."""
+    """Returns the effective content type of a POST and its timestamp, or None if the type of the PUT applies."""
     if meta_type_at is None or meta_type_at <= data_at:
         return None
     value = meta.get(_CONTENT_TYPE)

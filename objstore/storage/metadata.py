@@ -1,15 +1,16 @@
-"""The metadata of one file: the blob in its extended attributes, byte for byte as every Swift release reads it.
+"""The metadata of one file: a blob in its extended attributes, in the exact format that every Swift release reads.
 
     user.swift.metadata, …metadata1, …metadata2    the blob, in chunks of at most 64 KiB
-    user.swift.metadata_checksum                   hex MD5 of the whole blob
-    user.objstore.metadata_overflow                only when the chunks hold a part: length of the whole blob
+    user.swift.metadata_checksum                   the hex MD5 of the whole blob
+    user.objstore.metadata_overflow                the length of the whole blob, only if the chunks hold a part of it
 
-The blob is a pickle, protocol 2, of a dict of bytes to bytes. Values are header values as WSGI strings encoded once
-more in UTF-8; `name` alone is real text. Keys are in title case but for ETag and name. See doc/formats/objects.md.
+The blob is a pickle (protocol 2) of a dict from bytes to bytes. Each value is a header value as a WSGI string, encoded
+again in UTF-8. Only `name` is real text. Keys are in title case, except for ETag and name. See doc/formats/objects.md.
 
-ext4 has room for about 4,000 bytes of attributes, which Swift's own limits on user metadata overrun. What does not fit
-lies in a side file of the hash directory, written and synced before its owner gets a name; see
-doc/decisions/0004-large-metadata.md. A blob is used only when its checksum is right, so a part is never read as whole.
+ext4 can store about 4,000 bytes of attributes, which is less than Swift's limits on user metadata allow. A blob that
+does not fit is stored in an overflow file in the hash directory, which is written and synced before its owner is linked
+(doc/decisions/0004-large-metadata.md). A blob is used only if its checksum matches, so a partial blob is never mistaken
+for a complete one.
 """
 
 from __future__ import annotations
@@ -26,23 +27,23 @@ from objstore.runtime.fs import Fs
 
 CHUNK_BYTES = 65_536
 OVERFLOW_HEAD_BYTES = 512
-"""How much of an overflowing blob stays in the attributes: enough for a person to see what it is, and little enough for
-ext4 with blocks of 1 KiB (small partitions), where all attributes of a file share one."""
+"""The part of an overflowing blob that stays in the attributes. It is enough for an operator to identify the object,
+and small enough for ext4 with 1 KiB blocks (small file systems), where all attributes of a file share one block."""
 MAX_BLOB_BYTES = 1 << 20
-"""More than any limit of Swift allows; a longer one is not read."""
+"""This is more than any limit of Swift allows. A longer blob is not read."""
 
 REMEMBERED_BYTES = 2048
-"""Longer blobs are decoded every time: a bound on the memory of the remembered ones, 2 MiB and their values."""
+"""Longer blobs are decoded every time. This limits the cache to 2 MiB of blobs, plus their decoded values."""
 
 _BLOB = "swift.metadata"
 _CHECKSUM = "swift.metadata_checksum"
 _OVERFLOW = "objstore.metadata_overflow"
-_NO_ROOM = frozenset({errno.ENOSPC, errno.E2BIG, errno.ERANGE})
+_DOES_NOT_FIT = frozenset({errno.ENOSPC, errno.E2BIG, errno.ERANGE})
 _PY3_MARK, _PY3_WITHIN = b"_codecs\nencode", 32
 
 
 class BadMetadata(Exception):
-    """The metadata of a file cannot be used. `reason` ends up in the quarantine's log line."""
+    """The metadata of a file is unusable. `reason` appears in the log line of the quarantine."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -50,39 +51,45 @@ class BadMetadata(Exception):
 
 
 class OverflowMissing(BadMetadata):
-    """The side file is not there: the owner was replaced under the reader, or lost a part."""
+    """The overflow file is missing. Either its owner was replaced during the read, or the file was lost."""
 
 
 class Metadata(NamedTuple):
-    """name: /account/container/object as text. headers: lower-case names to WSGI strings, without the name."""
+    """The decoded metadata of one file.
+
+    name: The path /account/container/object, as text.
+    headers: WSGI strings by lower-case header name, without `name`.
+    """
 
     name: str
     headers: dict[str, str]
 
 
 def encode(metadata: Metadata) -> bytes:
-    """The blob. The order of headers is kept; the name is last."""
+    """Encodes metadata as a blob. The headers keep their order, and the name comes last."""
     pairs = {_key(name): value.encode("utf-8", "surrogateescape") for name, value in metadata.headers.items()}
     pairs[b"name"] = metadata.name.encode("utf-8", "surrogateescape")
     return pickles.dumps_bytes(pairs)
 
 
 def decode(blob: bytes) -> Metadata:
-    """Of a blob by any release, Python 2 ones included. Raises BadMetadata. The result may be shared: do not change it.
+    """Decodes a blob written by any release, including those for Python 2. Raises BadMetadata.
 
-    Reading a pickle is the dearest part of opening an object, so blobs of ordinary size are remembered."""
-    return _remembered(blob) if len(blob) <= REMEMBERED_BYTES else _decode(blob)
+    Unpickling is the most expensive part of opening an object, so blobs of ordinary size are cached. The result may be
+    shared, and must not be modified.
+    """
+    return _decode_cached(blob) if len(blob) <= REMEMBERED_BYTES else _decode(blob)
 
 
 @lru_cache(maxsize=1024)
-def _remembered(blob: bytes) -> Metadata:
+def _decode_cached(blob: bytes) -> Metadata:
     return _decode(blob)
 
 
 def _decode(blob: bytes) -> Metadata:
     pairs = pickles.loads_bytes(blob)
     if pairs is None:
-        headers = _of_any_release(blob)
+        headers = _decode_any_release(blob)
     else:
         headers = {_lower(key): value.decode("utf-8", "surrogateescape") for key, value in pairs.items() if key}
     name = headers.pop("name", None)
@@ -91,8 +98,8 @@ def _decode(blob: bytes) -> Metadata:
     return Metadata(name, headers)
 
 
-def _of_any_release(blob: bytes) -> dict[str, str]:
-    """The headers, and the name among them."""
+def _decode_any_release(blob: bytes) -> dict[str, str]:
+    """Decodes a blob with the general unpickler, and returns its headers, including `name`."""
     try:
         pairs = pickles.loads(blob)
     except pickles.UnsafePickle as error:
@@ -109,13 +116,16 @@ def _of_any_release(blob: bytes) -> dict[str, str]:
 
 
 def write(fs: Fs, fd: int, blob: bytes) -> bool:
-    """Put a blob into the attributes of an open file. False: it does not fit; its head stands there, and the whole
-    must go to the side file. Raises OSError when not even that is possible (ENOSPC, EOPNOTSUPP)."""
+    """Stores a blob in the attributes of an open file, and returns whether it fits.
+
+    If it does not fit, only its head is stored, and the caller must write the whole blob to the overflow file. Raises
+    OSError (ENOSPC, EOPNOTSUPP) if not even the head can be stored.
+    """
     checksum = checksum_of(blob).encode()
     try:
         fs.set_attributes(fd, {**_chunks(blob), _CHECKSUM: checksum})
     except OSError as error:
-        if error.errno not in _NO_ROOM:
+        if error.errno not in _DOES_NOT_FIT:
             raise
         _write_head(fs, fd, blob, checksum)
         return False
@@ -123,9 +133,11 @@ def write(fs: Fs, fd: int, blob: bytes) -> bool:
 
 
 def read(fs: Fs, fd: int, side_file: Callable[[str], bytes | None]) -> Metadata:
-    """The metadata of an open file. side_file(checksum) gives the content of its overflow, None when there is none.
+    """Returns the metadata of an open file.
 
-    Raises BadMetadata when there is no metadata, or its checksum is wrong; OverflowMissing.
+    side_file(checksum) returns the content of the overflow file, or None if there is none.
+
+    Raises BadMetadata if the metadata is missing or its checksum is wrong, and OverflowMissing if the overflow file is.
     """
     blob = fs.get_attribute(fd, _BLOB)
     if blob is None:
@@ -139,7 +151,7 @@ def read(fs: Fs, fd: int, side_file: Callable[[str], bytes | None]) -> Metadata:
 
 
 def overflow_checksum(fs: Fs, fd: int) -> str | None:
-    """The checksum in the name of the side file an open file refers to; None when its attributes hold everything."""
+    """Returns the checksum in the name of an open file's overflow file, or None if it has no overflow."""
     if fs.get_attribute(fd, _OVERFLOW) is None:
         return None
     checksum = fs.get_attribute(fd, _CHECKSUM)
@@ -147,7 +159,7 @@ def overflow_checksum(fs: Fs, fd: int) -> str | None:
 
 
 def add_checksum(fs: Fs, fd: int) -> bool:
-    """Give a file of an old release its missing checksum; True when there was none. Raises BadMetadata."""
+    """Adds the checksum that a file from an old release lacks. Returns whether it was missing. Raises BadMetadata."""
     if fs.get_attribute(fd, _CHECKSUM) is not None:
         return False
     blob = fs.get_attribute(fd, _BLOB)
@@ -173,8 +185,11 @@ def _chunks(blob: bytes) -> dict[str, bytes]:
 
 
 def _write_head(fs: Fs, fd: int, blob: bytes, checksum: bytes) -> None:
-    """Attributes of a file whose blob overflows. The checksum is that of the whole: a reader that does not know side
-    files finds it wrong, and takes the file for damaged rather than a part for the whole."""
+    """Writes the attributes of a file whose blob overflows.
+
+    The checksum covers the whole blob. A reader that does not support overflow files therefore sees a mismatch and
+    treats the file as corrupt, instead of using partial metadata.
+    """
     for name in fs.attribute_names(fd):
         fs.remove_attribute(fd, name)
     fs.set_attributes(fd, {_BLOB: blob[:OVERFLOW_HEAD_BYTES], _CHECKSUM: checksum, _OVERFLOW: str(len(blob)).encode()})
@@ -192,12 +207,12 @@ def _more_chunks(fs: Fs, fd: int) -> bytes:
 
 
 def _whole_blob(fs: Fs, fd: int, checksum: bytes, side_file: Callable[[str], bytes | None]) -> bytes:
-    """The blob when the first chunk is not all of it: smaller chunks of another writer, or the side file."""
+    """Returns a blob that is longer than its first chunk, from the further chunks or from the overflow file."""
     text = checksum.decode("ascii", "replace")
     if fs.get_attribute(fd, _OVERFLOW) is not None:
         blob = side_file(text)
         if blob is None:
-            raise OverflowMissing(f"the rest of the metadata is missing: no side file {text}")
+            raise OverflowMissing(f"the rest of the metadata is missing: there is no overflow file {text}")
     else:
         blob = (fs.get_attribute(fd, _BLOB) or b"") + _more_chunks(fs, fd)
     if checksum_of(blob) != text:

@@ -1,12 +1,12 @@
-"""Looking for what no list of changes tells of: objects that vanished from a partition, and tombstones that are old.
+"""The scrub of a partition, which finds out-of-band changes and tombstones that have reached the reclaim age.
 
-Whoever changes an object lists its suffix first, and the digest that is made afterwards is stored last (hashes.py). So
-a directory that was changed later than hashes.pkl, without its suffix being listed, was changed behind the servers'
-backs: by a file system check, a repair, a person. Its suffix is to be hashed again; what is missing is then brought by
-others.
+Every writer invalidates an object's suffix first, and the hash that is computed afterwards is stored last (hashes.py).
+A directory that is newer than hashes.pkl, but whose suffix is not invalidated, was therefore changed out of band: by a
+file system check, a repair tool or an operator. Its suffix must be rehashed, so that the other replicas restore what is
+missing.
 
-No file is opened. A close look sees every object's directory; a quick one, much cheaper, only those of suffixes: it
-finds an object whose directory has gone, not one that has lost a file from it.
+The scrub opens no object file. A full scrub checks the directory of every object. A quick scrub is much cheaper and
+checks only the suffix directories. It detects a missing object directory, but not a file that is missing from one.
 """
 
 from __future__ import annotations
@@ -21,46 +21,50 @@ from objstore.storage.resolve import TOMBSTONE, resolve
 
 
 class Overlooked(NamedTuple):
-    """suffixes: to be hashed again. looks: directories that were looked at: what it cost."""
+    """The result of a scrub.
+
+    suffixes: The suffixes to rehash.
+    looks: The number of directories that were checked, as a measure of the cost.
+    """
 
     suffixes: tuple[str, ...] = ()
     looks: int = 0
 
 
 def overlooked(fs: Fs, partition_path: str, rules: CleaningRules, *, is_quick: bool = False) -> Overlooked:
-    """Of a partition that may not be there. Raises OSError."""
+    """Scrubs a partition, which need not exist. Raises OSError."""
     try:
         hashed_ns = os.stat(f"{partition_path}/{PICKLE}").st_ctime_ns
         listed = PartitionHashes(fs, partition_path).changed()
         suffixes = [name for name in os.listdir(partition_path) if is_suffix(name) and name not in listed]
     except (FileNotFoundError, NotADirectoryError):
-        return Overlooked()  # Nothing was hashed, so no digest can be wrong.
+        return Overlooked()  # Nothing has been hashed, so no hash can be stale.
     if is_quick:
         found = [suffix for suffix in suffixes if _changed_ns(f"{partition_path}/{suffix}") >= hashed_ns]
         return Overlooked(tuple(found), len(suffixes))
-    found, looks = [], 0
+    found, checked = [], 0
     for suffix in suffixes:
         directories = _listed(f"{partition_path}/{suffix}")
-        looks += 1 + len(directories)
+        checked += 1 + len(directories)
         if not directories or any(
-            _is_overlooked(f"{partition_path}/{suffix}/{name}", hashed_ns, rules) for name in directories
+            _needs_rehash(f"{partition_path}/{suffix}/{name}", hashed_ns, rules) for name in directories
         ):
             found.append(suffix)
-    return Overlooked(tuple(found), looks)
+    return Overlooked(tuple(found), checked)
 
 
-def _is_overlooked(directory: str, hashed_ns: int, rules: CleaningRules) -> bool:
+def _needs_rehash(directory: str, hashed_ns: int, rules: CleaningRules) -> bool:
     changed_ns = _changed_ns(directory)
-    if changed_ns >= hashed_ns:  # Clocks of file systems tick: what changed in the same tick may have changed later.
+    if changed_ns >= hashed_ns:  # File times are coarse, so a change in the same tick may be the later one.
         return True
     if rules.now.seconds - changed_ns / 1e9 <= rules.reclaim_age_s:
-        return False  # A tombstone in it is not older than its directory's last change.
+        return False  # Its tombstones are treated as no older than the directory's last change.
     tombstones = (resolve((name,)).tombstone for name in _listed(directory) if name.endswith(TOMBSTONE))
     return any(file is not None and rules.is_reclaimable(file) for file in tombstones)
 
 
 def _changed_ns(path: str) -> int:
-    """0: it is not there any more."""
+    """Returns the ctime of a path in nanoseconds, or 0 if it no longer exists."""
     try:
         return os.stat(path).st_ctime_ns
     except FileNotFoundError:

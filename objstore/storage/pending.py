@@ -1,9 +1,10 @@
-"""Container rows that could not be sent at once: files the updater daemon sends later. See doc/formats/objects.md.
+"""Async pendings: container updates that could not be sent immediately, stored for the object updater.
 
-    async_pending[-N]/<suffix>/<hash>-<timestamp>    a pickle of the update, plain dicts and text only
+    async_pending[-N]/<suffix>/<hash>-<timestamp>    a pickle of the update, with only plain dicts and text
 
-A PUT whose row is here is as good as one whose row was sent: file and directory are synced before it is acknowledged.
-hash: of the name whose row it is. Of several files of one hash the newest timestamp counts.
+<hash> is the hash of the object's name. Of several files with the same hash, the newest timestamp takes precedence. The
+file and its directory are synced before the PUT is acknowledged, so the update is as safe as one that was sent. See
+doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -24,11 +25,14 @@ from objstore.storage.layout import DeviceLayout
 
 @dataclass(frozen=True, slots=True)
 class DeferredUpdate:
-    """One row for a container server. op: PUT or DELETE. headers: lower-case names, as they are to be sent.
+    """One update for a container server.
 
-    db_state: of the root container when the update was made, None when not known. container_path: account/container of
-    the shard that should get the row instead of its root. successes: ring ids of the container's nodes that have the
-    row already. redirect_history: the shards it was sent to, to notice a loop; both are the updater's.
+    op: PUT or DELETE.
+    headers: The headers to send, with lower-case names.
+    db_state: The state of the root container when the update was created, or None if it is unknown.
+    container_path: The account/container of the shard that should receive the update instead of its root.
+    successes: The ring ids of the container replicas that already have the update. The updater maintains this.
+    redirect_history: The shards that the update was sent to, for detecting a loop. The updater maintains this.
     """
 
     op: str
@@ -43,14 +47,14 @@ class DeferredUpdate:
 
 
 def path_of(layout: DeviceLayout, policy_index: int, hash_hex: str, timestamp: Timestamp) -> str:
-    """Where an update lies while it waits."""
+    """Returns the path of an async pending."""
     return f"{layout.pending(policy_index)}/{suffix_of(hash_hex)}/{hash_hex}-{timestamp.internal}"
 
 
 def keep(
     fs: Fs, layout: DeviceLayout, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
 ) -> str:
-    """Write an update so that no crash loses it; its path."""
+    """Durably stores an update as an async pending, and returns its path."""
     path = path_of(layout, policy_index, hash_hex, timestamp)
     directory = os.path.dirname(path)
     changed = fs.create_directories(directory)
@@ -58,7 +62,7 @@ def keep(
         try:
             fs.rename(temporary, path)
         except FileNotFoundError:
-            # The updater has removed the directory, which was empty, since we made sure of it.
+            # The updater has removed the empty directory since it was created above.
             changed += fs.create_directories(directory)
             fs.rename(temporary, path)
     fs.sync_directory(directory)
@@ -68,14 +72,14 @@ def keep(
 
 
 def rewrite(fs: Fs, layout: DeviceLayout, policy_index: int, path: str, update: DeferredUpdate) -> None:
-    """Put an update in the place of the one at path. A crash leaves the one or the other, whole."""
+    """Replaces the async pending at `path`. A crash leaves either the old or the new file, complete."""
     with _written(fs, layout.temporary(policy_index), update) as temporary:
         fs.rename(temporary, path)
 
 
 @contextmanager
 def _written(fs: Fs, directory: str, update: DeferredUpdate) -> Iterator[str]:
-    """A temporary file with an update, synced; gone afterwards unless it was renamed."""
+    """Yields the path of a synced temporary file that holds an update. The file is removed if the block raises."""
     fs.create_directories(directory)
     fd, temporary = fs.open_temporary(directory)
     try:
@@ -109,7 +113,7 @@ def encode(update: DeferredUpdate) -> bytes:
 
 
 def decode(content: bytes) -> DeferredUpdate:
-    """Of a file by any release. Raises UnsafePickle, or ValueError when something is missing or makes no sense."""
+    """Decodes a file written by any release. Raises UnsafePickle, or ValueError if a field is missing or invalid."""
     value = pickles.loads(content, encoding="utf-8")
     try:
         headers = {_wire(str(name)).lower(): _wire(str(text)) for name, text in value["headers"].items()}
@@ -131,7 +135,7 @@ def decode(content: bytes) -> DeferredUpdate:
 
 
 def _wire(text: str) -> str:
-    """A WSGI string; very old releases kept the UTF-8 bytes, which come out of the pickle as text."""
+    """Returns a WSGI string. Very old releases stored UTF-8 bytes, which the unpickler returns as text."""
     if text.isascii():
         return text
     try:
@@ -143,12 +147,12 @@ def _wire(text: str) -> str:
 
 def _text_or_none(value: object) -> str | None:
     if value is not None and not isinstance(value, str):
-        raise TypeError(f"{value!r} is no text")
+        raise TypeError(f"{value!r} is not a string")
     return value
 
 
 def _check(update: DeferredUpdate) -> None:
-    """Raises ValueError for what cannot have been an update: it would become a request to somebody else's database."""
+    """Raises ValueError for a malformed update, which could otherwise become a request to the wrong database."""
     if update.op not in ("PUT", "DELETE"):
         raise ValueError(f"op {update.op!r}: expected PUT or DELETE")
     names = (update.account, update.container, update.obj)
@@ -159,4 +163,4 @@ def _check(update: DeferredUpdate) -> None:
         raise ValueError(f"container_path {path!r}: expected account/container")
     head = "".join(update.headers) + "".join(update.headers.values())
     if "\r" in head or "\n" in head or "\0" in head:
-        raise ValueError("a header has a line break in it")
+        raise ValueError("a header contains a line break or NUL")

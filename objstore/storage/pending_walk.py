@@ -1,8 +1,8 @@
-"""Finding what waits in async_pending: whole suffix directories at a time, of each hash the newest
-file and those that it does not make meaningless.
+"""The scan of an async_pending directory, in batches of whole suffix directories.
 
-See doc/formats/objects.md. Reads only, and holds no more than READ_AT_ONCE files in memory however many wait.
-Called from native threads.
+For each hash, the scan reads the newest file and the older files that it does not supersede. The scan only reads, and
+holds about READ_AT_ONCE files in memory however many are waiting. It runs in native threads. See
+doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from objstore.storage.pending import DeferredUpdate, decode
 
 READ_AT_ONCE = 4096
 FILE_BYTES_MAX = 1 << 20
-# A large buffer costs more than the file: nearly all are below this.
+# Nearly all files are smaller than this, and a large buffer would cost more than reading the file.
 _USUAL_BYTES = 8192
 _NO_FILE = frozenset({errno.ELOOP, errno.EISDIR, errno.ENXIO})
-"""What opening or reading a link, a directory or a socket says."""
+"""The errors from opening or reading a symbolic link, a directory or a socket."""
 _SUFFIX = re.compile(r"[0-9a-f]{3}")
 _HASH = re.compile(r"[0-9a-f]{32}")
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """One update. path: of its file. timestamp: of its name, which orders updates of one hash."""
+    """One update and the path of its file. `timestamp` comes from the file name, and orders the updates of one hash."""
 
     path: str
     timestamp: Timestamp
@@ -43,9 +43,12 @@ class Corrupt:
 
 @dataclass(slots=True)
 class Window:
-    """What was found in some suffix directories. superseded: files that a newer one of the same hash makes
-    meaningless. empty: directories that hold nothing. unreadable: files that the
-    disk did not give; they may be whole."""
+    """The contents of a batch of suffix directories.
+
+    superseded: The files that a newer file of the same hash makes unnecessary.
+    empty: The directories that contain nothing.
+    unreadable: The files that the drive failed to read. They may be intact.
+    """
 
     waiting: list[Waiting] = field(default_factory=list)
     superseded: list[str] = field(default_factory=list)
@@ -56,12 +59,12 @@ class Window:
 
 
 def windows(directory: str) -> Iterator[Window]:
-    """Of an async_pending directory, which need not be there. Raises OSError of a disk that cannot be read."""
+    """Yields the batches of an async_pending directory, which need not exist. Raises OSError if it cannot be read."""
     window = Window()
     for suffix in _entries(directory):
         if not _SUFFIX.fullmatch(suffix):
             continue
-        _look(f"{directory}/{suffix}", window)
+        _scan_suffix(f"{directory}/{suffix}", window)
         if window.file_count >= READ_AT_ONCE:
             yield window
             window = Window()
@@ -76,7 +79,7 @@ def _entries(directory: str) -> list[str]:
         return []
 
 
-def _look(directory: str, window: Window) -> None:
+def _scan_suffix(directory: str, window: Window) -> None:
     names = _entries(directory)
     if not names:
         window.empty.append(directory)
@@ -92,9 +95,12 @@ def _look(directory: str, window: Window) -> None:
 
 
 def _read_newest(files: list[tuple[Timestamp, str]], window: Window) -> None:
-    """Of one hash, the newest first. A row tells of all that was stored up to its data; a POST's data is older than the
-    POST, and a PUT that came in between, later than the POST, has a row that is needed. What cannot be read supersedes
-    nothing."""
+    """Reads the files of one hash, newest first, and skips those that are superseded.
+
+    An update supersedes everything up to the timestamp of its data. The data of a POST is older than the POST. A PUT
+    with a timestamp between the two, which arrived after the POST, therefore still needs its own update. An unreadable
+    file supersedes nothing.
+    """
     reported_until: Timestamp | None = None
     for timestamp, path in files:
         if reported_until is not None and timestamp <= reported_until:
@@ -104,7 +110,7 @@ def _read_newest(files: list[tuple[Timestamp, str]], window: Window) -> None:
 
 
 def _parsed(name: str) -> tuple[str, Timestamp] | None:
-    """(hash, timestamp) of a file's name; None for what is not ours, which stays where it is."""
+    """Returns the hash and timestamp in a file name, or None for an unrecognized file, which is left alone."""
     hash_hex, dash, text = name.partition("-")
     if not dash or "-" in text or not _HASH.fullmatch(hash_hex):
         return None
@@ -115,7 +121,7 @@ def _parsed(name: str) -> tuple[str, Timestamp] | None:
 
 
 def _read(path: str, timestamp: Timestamp, window: Window) -> Timestamp | None:
-    """When the data was stored that the row of a file tells of; None when nobody knows."""
+    """Adds a file to the window, and returns the data timestamp of its update, or None if it cannot be read."""
     try:
         content = _content(path)
     except FileNotFoundError:
@@ -133,10 +139,10 @@ def _read(path: str, timestamp: Timestamp, window: Window) -> Timestamp | None:
         window.corrupt.append(Corrupt(path, str(error)))
         return None
     window.waiting.append(Waiting(path, timestamp, update))
-    return _data_of(update, timestamp)
+    return _data_timestamp(update, timestamp)
 
 
-def _data_of(update: DeferredUpdate, timestamp: Timestamp) -> Timestamp:
+def _data_timestamp(update: DeferredUpdate, timestamp: Timestamp) -> Timestamp:
     try:
         return Timestamp.parse(update.headers["x-timestamp"])
     except (KeyError, InvalidTimestamp):
@@ -144,7 +150,10 @@ def _data_of(update: DeferredUpdate, timestamp: Timestamp) -> Timestamp:
 
 
 def _content(path: str) -> bytes:
-    """All of a file, or more than FILE_BYTES_MAX of it. Raises OSError; never waits for a pipe's other end."""
+    """Returns a file's content, which is cut somewhere beyond FILE_BYTES_MAX.
+
+    Never blocks on a FIFO. Raises OSError.
+    """
     fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         content = os.read(fd, _USUAL_BYTES)

@@ -1,14 +1,19 @@
-"""Promises: how a write that depends on what is stored is kept apart from all others (proxy/compare.py).
+"""Promises, which isolate a conditional write from all other writes (proxy/consistency/conditional_write.py).
 
-    <device>/tmp[-N]/promise-<hash>     timestamp, seconds and run of the machine's clock, names in effect; by blanks
-    …/promise-<hash>-earlier            the latest whose write never came, once another has taken its place
+    <device>/tmp[-N]/promise-<hash>     timestamp, monotonic seconds, boot id and live names, separated by spaces
+    …/promise-<hash>-earlier            the newest unresolved promise that a later promise has replaced
 
-Whoever wants to write only as long as an object is as it was seen has its servers promise first: they take nothing that
-is dated before that write, and the write itself while the object has the same names in effect. Both are decided under
-the partition's lock, where files get their names. A promise is durable before it is told, so a restart forgets none. It
-ends with its write, or with time: first for that write, and a while later for all others, because the servers of one
-object have not promised at the same moment. One whose write never came tells that another server may have that write
-(proxy/settlement.py), until it is withdrawn, or removed as other temporaries are (temporaries.py).
+A proxy that wants to write only if an object is unchanged first obtains a promise from each of its servers, as in
+Paxos. A server that has promised accepts no write with an earlier timestamp. It accepts the promised write only while
+the object has the same live files. Both checks run under the partition's lock, under which files are linked. A promise
+is durable before it is acknowledged, so it survives a restart.
+
+A promise ends when its write arrives or when it expires. It expires first for the promised write and somewhat later for
+all other writes, because the servers of an object do not promise at the same instant.
+
+A promise whose write never arrived shows that another server may have that write
+(proxy/consistency/in_doubt_writes.py). It stays until it is released, or until it is removed as an old temporary file
+(temporaries.py).
 """
 
 from __future__ import annotations
@@ -24,20 +29,25 @@ from objstore.storage.resolve import NOTHING, LiveSet, resolve
 from objstore.wire.promise import Order, Unkept
 
 KEPT_S = 5.0
-"""How long a write may take from the promise to its name."""
+"""The time after a promise within which its write must be linked."""
 HELD_S = 8.0
-"""How long others are held off. The difference is what servers may take to promise one after the other."""
+"""The time for which a promise blocks other writes. The difference allows for servers that promise at different
+times."""
 
 
 class Machine(NamedTuple):
-    """boot: tells one run of the machine from others. now_s: by a clock that began with it."""
+    """A reading of the node's monotonic clock.
+
+    boot: The boot id, which distinguishes one boot of the node from another.
+    now_s: The seconds since that boot.
+    """
 
     boot: str
     now_s: float
 
 
 class Promise(NamedTuple):
-    """names: in effect when it was given."""
+    """A promise to one write. `names` lists the object's live files at the time of the promise."""
 
     timestamp: Timestamp
     given_s: float
@@ -53,10 +63,10 @@ class Promise(NamedTuple):
             timestamp, given_s, boot, *names = content.decode("ascii").split(" ")
             return cls(Timestamp.parse(timestamp), float(given_s), boot, tuple(names))
         except ValueError:
-            return None  # Somebody else's file, or one that is not whole: then nobody was told of it.
+            return None  # The file is foreign or incomplete, so this promise was never acknowledged.
 
     def write(self, fs: Fs, path: str) -> None:
-        """Durably."""
+        """Writes the promise durably."""
         content = " ".join([self.timestamp.internal, f"{self.given_s:.3f}", self.boot, *self.names]).encode("ascii")
         try:
             fs.create_file(path, content, mode=0o600)
@@ -64,26 +74,26 @@ class Promise(NamedTuple):
             fs.replace_file(path, content, mode=0o600)
 
     def holds_off(self, machine: Machine) -> bool:
-        """Whether others have to wait. One from before the machine's last start is at least as old as that."""
+        """Returns whether other writes must wait. A promise from an earlier boot is at least as old as this boot."""
         return machine.now_s - (self.given_s if machine.boot == self.boot else 0.0) < HELD_S
 
     def is_later_than(self, other: Promise | None) -> bool:
         return other is None or self.timestamp > other.timestamp
 
     def is_good(self, timestamp: Timestamp, live: LiveSet, machine: Machine) -> bool:
-        """Whether the write with this timestamp may go on."""
+        """Returns whether the write with this timestamp may proceed."""
         is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
         return is_in_time and self.timestamp == timestamp and self.names == live.names
 
 
 def unkept(last: Promise | None, earlier: Promise | None, machine: Machine) -> list[Unkept]:
-    """What is said of an object's two promises."""
+    """Returns the two promises of an object in the form in which they are reported to the proxy."""
     found = [] if earlier is None else [Unkept(earlier.timestamp, False)]
     return found if last is None else [*found, Unkept(last.timestamp, last.holds_off(machine))]
 
 
 class Admission(NamedTuple):
-    """What is asked of a write before its file gets its name."""
+    """The checks that a write must pass before its file is linked."""
 
     timestamp: Timestamp
     order: Order
@@ -91,8 +101,14 @@ class Admission(NamedTuple):
     is_post: bool = False
 
     def check(self, found: Promise | None, name: str, live: Callable[[], LiveSet]) -> None:
-        """found: what is promised for the object; live: its names in effect. Raises Promised; or Conflict where
-        something later is there, and LostPromise."""
+        """Raises an error if the write must not proceed.
+
+        found: The object's current promise, if any.
+        live: Returns the object's live set.
+
+        Raises Promised if another write's promise blocks this one, Conflict if a newer version is stored, and
+        LostPromise if the write's own promise is no longer valid.
+        """
         if self.order is not Order.BY_DATE:
             present = live()
             if present.timestamp is not None and self._is_outdated(present, present.timestamp):
@@ -100,24 +116,31 @@ class Admission(NamedTuple):
         if self.order is Order.PROMISED:
             if found is None or not found.is_good(self.timestamp, present, self.machine()):
                 raise LostPromise(name)
-        elif found is not None and self._is_held_off(found, live) and found.holds_off(self.machine()):
+        elif found is not None and self._is_blocked_by(found, live) and found.holds_off(self.machine()):
             raise Promised(name, found.timestamp)
 
     def _is_outdated(self, present: LiveSet, touched: Timestamp) -> bool:
-        """A promised write counts as done where it is outdated: so not a body or tombstone by a POST alone."""
+        """Returns whether a newer change supersedes this write.
+
+        A promised write that is superseded counts as done, so a POST alone must not supersede a promised PUT or DELETE.
+        """
         file = present.data or present.tombstone
         is_replaced = self.is_post or (file is not None and file.timestamp >= self.timestamp)
         return touched > self.timestamp and (is_replaced or self.order is Order.LAST)
 
-    def _is_held_off(self, found: Promise, live: Callable[[], LiveSet]) -> bool:
-        """A later POST, too: it would show on the old body first, and then on the promised one."""
+    def _is_blocked_by(self, found: Promise, live: Callable[[], LiveSet]) -> bool:
+        """Returns whether a promise applies to this write.
+
+        It applies to earlier writes, and also to a later POST, which would appear on the old body and then on the new
+        one.
+        """
         if self.timestamp < found.timestamp:
             return True
         return self.is_post and self.timestamp > found.timestamp and found.names == live().names
 
 
 def live_in(directory: str) -> LiveSet:
-    """The names in effect of an object, which need not be there. Raises OSError."""
+    """Returns the live set of a hash directory, which need not exist. Raises OSError."""
     try:
         return resolve(os.listdir(directory))
     except (FileNotFoundError, NotADirectoryError):
@@ -125,8 +148,11 @@ def live_in(directory: str) -> LiveSet:
 
 
 def refuse_newer(name: str, live: LiveSet, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-    """Raises Conflict when an object has changed since a body or tombstone of `data`, and a last change of `touched`,
-    or is as new as the write with this timestamp."""
+    """Raises Conflict if the object is newer than the caller believes, or at least as new as `timestamp`.
+
+    data: The newest timestamp of a body or tombstone that the caller knows of.
+    touched: The newest timestamp of any change that the caller knows of.
+    """
     found = live.timestamp
     if found is None:
         return

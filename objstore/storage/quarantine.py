@@ -1,8 +1,10 @@
-"""Setting damaged objects aside, so that nobody reads them again and an operator can; and how much lies there, of
-databases too (db/quarantine.py). See doc/formats/objects.md.
+"""Quarantine of corrupt objects, which hides them from readers and keeps them for the operator.
 
-A hash directory moves, whole, to quarantined/objects[-N]/<hash> of its device; if that name is taken, a random tail is
-appended. Nothing is deleted. The suffix is invalidated first: replication must notice that this copy is gone.
+The whole hash directory moves to quarantined/objects[-N]/<hash> on its drive. If that name exists, a random suffix is
+appended. Nothing is deleted. The caller invalidates the suffix first, so that replication notices the missing replica.
+See doc/formats/objects.md.
+
+This module also counts what is in quarantine, including databases (db/quarantine.py).
 """
 
 from __future__ import annotations
@@ -15,9 +17,9 @@ from objstore.runtime.fs import Fs
 
 
 def set_aside(fs: Fs, path: str, quarantine_directory: str, random_hex: Callable[[], str]) -> str | None:
-    """Move a hash directory (or a stray file in its place) to quarantine, durably; where it went.
+    """Durably moves a hash directory, or a stray file in its place, to quarantine.
 
-    None: it was not there any more. random_hex: 32 digits for a name that is taken.
+    Returns the new path, or None if the source no longer exists. random_hex() supplies 32 digits if the name is taken.
     """
     fs.make_directories(quarantine_directory)
     target = f"{quarantine_directory}/{os.path.basename(path)}"
@@ -33,8 +35,10 @@ def set_aside(fs: Fs, path: str, quarantine_directory: str, random_hex: Callable
 
 
 def quarantined(device: str | Path) -> dict[str, int]:
-    """What lies in quarantine on a device, by the directory that it came from: accounts, containers, objects[-N].
-    Raises OSError of a disk that cannot be read."""
+    """Returns the number of quarantined items on a drive, by their origin: accounts, containers or objects[-N].
+
+    Raises OSError if the drive cannot be read.
+    """
     found = {}
     try:
         with os.scandir(Path(device, "quarantined")) as entries:

@@ -1,8 +1,8 @@
-"""Opening an object: names → files → merged metadata and an open body, checked as far as can be without reading it.
+"""Opens an object: resolves its files, merges its metadata, and makes the checks that do not read the body.
 
-Between listing a directory and opening a file another process may replace the object; then a name is missing, and the
-reader lists again, a bounded number of times. A file whose size, name or metadata is not what was written is damaged:
-DamagedObject says so, and the engine quarantines it.
+Another process may replace the object between the listing of its directory and the opening of a file. The reader then
+lists the directory again, a bounded number of times. If a file's size, name or metadata differs from what was written,
+the reader raises an error and the engine quarantines the object.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from objstore.storage.metadata import BadMetadata, Metadata, OverflowMissing
 from objstore.storage.resolve import File, LiveSet, overflow_name, resolve
 
 MAX_LISTINGS = 5
-"""How often a reader lists again when the object changes under it."""
+"""The maximum number of times that a reader lists the directory of an object that is changing concurrently."""
 
 
 class DamagedObject(Exception):
-    """What is stored is not what was written. reason: for the log."""
+    """The stored object differs from what was written. `reason` is the text for the log."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -34,7 +34,7 @@ class DamagedObject(Exception):
 
 
 class OtherName(Exception):
-    """The stored object has another name: a collision of hashes, or a file in the wrong place. name: the stored one."""
+    """The stored object has a different name, because of a hash collision or a misplaced file. `name` is that name."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -59,7 +59,7 @@ class FileBody:
         return os.pread(self._fd, count, offset)
 
     def preadinto(self, view: memoryview, offset: int) -> int:
-        """As pread, into memory of the caller's; how many bytes."""
+        """Reads like pread(), but into the caller's buffer. Returns the number of bytes read."""
         assert self._fd is not None, "the body is closed"
         return os.preadv(self._fd, [view], offset)
 
@@ -76,7 +76,7 @@ class FileBody:
             if error.errno == errno.EAGAIN:
                 return None
             if error.errno in (errno.EOPNOTSUPP, errno.EINVAL):
-                return os.preadv(self._fd, [buffer], offset)  # This file system cannot tell.
+                return os.preadv(self._fd, [buffer], offset)  # This file system has no non-blocking reads.
             raise
 
     def crc32c(self) -> int:
@@ -98,7 +98,7 @@ class _Open(NamedTuple):
 
 
 def open_object(fs: Fs, directory: str, address: ObjectAddress) -> StoredObject | Absent:
-    """The object in a hash directory. Raises DamagedObject, OtherName, OSError."""
+    """Opens the object in a hash directory. Raises DamagedObject, NameMismatch or OSError."""
     for attempt in range(MAX_LISTINGS):
         try:
             names = fs.names(directory)
@@ -110,7 +110,7 @@ def open_object(fs: Fs, directory: str, address: ObjectAddress) -> StoredObject 
         try:
             return _open_live(fs, directory, address, live, live.data)
         except (FileNotFoundError, OverflowMissing) as error:
-            # Replaced between the listing and the opening; on the last attempt a side file is truly missing.
+            # The object was replaced after the listing. On the last attempt, assume that a file is really missing.
             if attempt == MAX_LISTINGS - 1:
                 raise DamagedObject(str(error)) from None
         except BadMetadata as error:
@@ -119,7 +119,7 @@ def open_object(fs: Fs, directory: str, address: ObjectAddress) -> StoredObject 
 
 
 def read_metadata(fs: Fs, directory: str, name: str) -> Metadata:
-    """The metadata of one file. Raises BadMetadata, FileNotFoundError."""
+    """Returns the metadata of one file. Raises BadMetadata or FileNotFoundError."""
     fd = fs.open_read(f"{directory}/{name}")
     try:
         return _metadata_of(fs, fd, directory, name)
@@ -154,7 +154,7 @@ def _open_data(fs: Fs, directory: str, address: ObjectAddress, name: str) -> _Op
             raise OtherName(found.name)
         stated = found.headers.get(CONTENT_LENGTH)
         if stated != str(size):
-            raise DamagedObject(f"{name} holds {size} bytes, its metadata says {stated}")
+            raise DamagedObject(f"{name} holds {size} bytes, but its metadata says {stated}")
     except BaseException:
         os.close(fd)
         raise
@@ -164,7 +164,7 @@ def _open_data(fs: Fs, directory: str, address: ObjectAddress, name: str) -> _Op
 def _effective(
     fs: Fs, directory: str, live: LiveSet, data: File, headers: dict[str, str]
 ) -> tuple[dict[str, str], Timestamp]:
-    """(headers in effect, when their content type was set)."""
+    """Returns the effective headers and the time at which their content type was set."""
     if live.meta is None:
         return merge.without_timestamps(headers), data.timestamp
     posted = read_metadata(fs, directory, live.meta.name).headers
@@ -178,7 +178,7 @@ def _effective(
 
 
 def _stated(headers: dict[str, str]) -> Timestamp | None:
-    """When the metadata itself says its content type was set; for .meta names without it."""
+    """Returns the content type's timestamp from the metadata, for .meta files whose name does not contain it."""
     text = headers.get(CONTENT_TYPE_TIMESTAMP)
     return Timestamp.parse(text) if text else None
 

@@ -1,14 +1,16 @@
-"""Removing a copy that is not needed here any more: the only code that takes away what is still in effect.
+"""Removal of replicas that no longer belong on this drive. No other code deletes an object's live data.
 
-Called by the replicator for a handoff, after every primary has confirmed the very names that go. Rules:
-1. Under the partition's lock, a hash directory is looked at again. If it does not hold exactly the names that were
-   confirmed (a PUT, POST or DELETE came meanwhile), nothing of it is touched.
-2. The suffix is listed as changed before anything goes, as with every change.
-3. A crash in between leaves some of the files: they are confirmed again, then removed, by the next pass.
-4. What was named so lately that its container row may not be safe stays (unreported.py): should the server be killed,
-   the row is made from this copy.
-5. The partition directory goes when nothing but hash files and locks is left, while its lock is held. Who waits for
-   that lock notices (runtime/fs.py), makes the directory again, and locks the new one.
+The replicator calls this for a handoff, after every primary has confirmed exactly the files to be removed. The rules
+are:
+
+1. Each hash directory is listed again under the partition's lock. If it does not hold exactly the confirmed names,
+   because a PUT, POST or DELETE has arrived since, it is left untouched.
+2. The suffix is invalidated before anything is removed, as for every change.
+3. A crash may leave some of the files. The next pass confirms them again and then removes them.
+4. An object stays if it was written so recently that its container update may not be safe yet
+   (outbox/intent_markers.py). If the server is killed, the update is rebuilt from this replica.
+5. The partition directory is removed, under its lock, when only hash files and locks remain. A process that waits for
+   that lock notices the removal (runtime/disk/fs.py), recreates the directory, and locks the new file.
 """
 
 from __future__ import annotations
@@ -27,8 +29,10 @@ REPLICATION_LOCK = ".lock-replication"
 def remove_confirmed(
     fs: Fs, partition_path: str, suffix: str, confirmed: Iterable[Replica], unsafe_since_ns: int | None = None
 ) -> int:
-    """Remove objects of one suffix as they were confirmed; how many went. unsafe_since_ns: what was named since then
-    stays. Raises LockTimeout, OSError."""
+    """Removes the objects of one suffix that are unchanged since they were confirmed, and returns their number.
+
+    Objects that were written at or after unsafe_since_ns stay. Raises LockTimeout or OSError.
+    """
     removed = 0
     try:
         with PartitionHashes(fs, partition_path).changing(suffix):
@@ -45,13 +49,15 @@ def remove_confirmed(
                     removed += 1
             fs.remove_directory(f"{partition_path}/{suffix}")
     except FileNotFoundError:
-        return removed  # Somebody else removed the whole partition.
+        return removed  # Another process has removed the whole partition.
     return removed
 
 
 def remove_partition(fs: Fs, partition_path: str) -> bool:
-    """Remove a partition directory that holds no object; False when it does, or something unknown lies there.
-    Raises LockTimeout, OSError."""
+    """Removes a partition directory that holds no object. Returns False if it holds an object or an unknown file.
+
+    Raises LockTimeout or OSError.
+    """
     own = (PICKLE, INVALID, REPLICATION_LOCK, LOCK)
     if set(_listed(partition_path)) - set(own):
         return False
@@ -59,8 +65,8 @@ def remove_partition(fs: Fs, partition_path: str) -> bool:
         with fs.lock(f"{partition_path}/{LOCK}", LOCK_TIMEOUT_S):
             if set(_listed(partition_path)) - set(own):
                 return False
-            # Digests first, durably: without them everything is hashed again, whatever else is left. With them, and
-            # without the list of what has changed, digests of what is gone would be believed.
+            # Remove the hashes first, durably. Without them, everything that remains is rehashed. If they outlived
+            # hashes.invalid, the hashes of removed objects would be trusted.
             fs.unlink(f"{partition_path}/{PICKLE}")
             fs.sync_directory(partition_path)
             for name in own[1:]:

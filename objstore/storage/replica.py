@@ -1,8 +1,8 @@
-"""One copy of a partition as replication sees it: hash directories, the names in them, and the files themselves.
+"""One replica of a partition as replication sees it: hash directories, the names in them, and the files.
 
-The Engine deals in objects; two copies of a partition are compared and mended file by file, because a .data and its
-.meta have times of their own. Everything here takes paths, may block on a disk, and belongs into a native thread of
-the device. See doc/formats/objects.md and doc/formats/replication.md.
+The Engine works with whole objects. Replicas are compared and repaired file by file, because a .data file and its .meta
+file have separate timestamps. The functions here take paths and may block, so they must run in a native thread of the
+drive. See doc/formats/objects.md and doc/formats/replication.md.
 """
 
 from __future__ import annotations
@@ -27,8 +27,11 @@ _HASH = re.compile(r"[0-9a-f]{32}\Z")
 
 
 class Times(NamedTuple):
-    """When each part of an object was written. data: of the .data, or of the tombstone. meta, content_type: of a POST
-    that changed them since; None when data's own count."""
+    """The timestamp of each part of an object.
+
+    data: The timestamp of the .data file or the tombstone.
+    meta, content_type: The timestamp of a later POST that changed them, or None if those of the PUT apply.
+    """
 
     data: Timestamp
     meta: Timestamp | None = None
@@ -37,7 +40,7 @@ class Times(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Replica:
-    """One object in one copy of its partition. names: all that its directory held, sorted."""
+    """One object in one replica of its partition. `names` is the sorted listing of its hash directory."""
 
     hash_hex: str
     times: Times
@@ -45,15 +48,17 @@ class Replica:
 
     @property
     def is_understood(self) -> bool:
-        """Whether there is no name of which nobody knows what it is: such a directory is never removed."""
+        """Whether every name in the directory is recognized. A directory with an unexpected name is never removed."""
         return not resolve(self.names).unexpected
 
 
 @dataclass(slots=True)
 class OpenReplica:
-    """The files of one object, open for sending. name: /account/container/object. data, meta: their own headers (lower
-    case, times among them), not merged; None where there is no such file. body: of the data. Whoever gets one closes
-    it.
+    """The files of one object, open for sending. The caller must close it.
+
+    name: The path /account/container/object.
+    data, meta: The unmerged headers of each file, in lower case and with timestamps, or None if there is no such file.
+    body: The body of the .data file.
     """
 
     name: str
@@ -73,14 +78,14 @@ def is_hash(text: str) -> bool:
 
 
 def times_of(live: LiveSet) -> Times | None:
-    """None when nothing is in effect, or only a POST whose data has not arrived: it cannot be told without it."""
+    """Returns the timestamps of a live set, or None if it is empty or has only a POST, which cannot be sent alone."""
     if live.data is None:
         return None if live.tombstone is None else Times(live.tombstone.timestamp)
     return Times(live.data.timestamp, live.meta.timestamp if live.meta else None, live.content_type)
 
 
 def inventory(partition_path: str, suffix: str) -> list[Replica]:
-    """Every object of one suffix directory, in order of the hashes; opens no file. Raises OSError."""
+    """Returns every object of one suffix directory, sorted by hash, without opening a file. Raises OSError."""
     found = []
     for hash_hex in sorted(_listed(f"{partition_path}/{suffix}")):
         if is_hash(hash_hex) and hash_hex.endswith(suffix):
@@ -92,7 +97,7 @@ def inventory(partition_path: str, suffix: str) -> list[Replica]:
 
 
 def body_bytes(partition_path: str, replicas: Iterable[Replica]) -> int:
-    """Bytes of the bodies of some objects; one that has gone has none. Raises OSError."""
+    """Returns the total size of the objects' bodies. An object that has been removed counts as 0. Raises OSError."""
     total = 0
     for replica in replicas:
         live = resolve(replica.names)
@@ -106,17 +111,17 @@ def body_bytes(partition_path: str, replicas: Iterable[Replica]) -> int:
 
 
 def suffixes(partition_path: str) -> list[str]:
-    """The suffix directories of a partition, sorted."""
+    """Returns the sorted suffix directories of a partition."""
     return sorted(name for name in _listed(partition_path) if is_suffix(name))
 
 
 def live_sets(partition_path: str, hashes: Iterable[str]) -> list[LiveSet]:
-    """What each of these hash directories holds, NOTHING where there is none. Raises OSError."""
+    """Returns the live set of each hash directory, or NOTHING for one that does not exist. Raises OSError."""
     return [_live(f"{partition_path}/{hash_hex[-3:]}/{hash_hex}") for hash_hex in hashes]
 
 
 def open_replica(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) -> OpenReplica | None:
-    """The files in effect of one object; None when it has gone. Raises DamagedObject, OSError."""
+    """Opens the live files of one object. Returns None if it has been removed. Raises DamagedObject or OSError."""
     directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
     for attempt in range(MAX_LISTINGS):
         live = _live(directory)
@@ -126,7 +131,7 @@ def open_replica(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecret
         try:
             return _open(fs, directory, live, times, hash_hex, secrets)
         except (FileNotFoundError, OverflowMissing) as error:
-            if attempt == MAX_LISTINGS - 1:  # Not replaced under us again and again: a part is truly missing.
+            if attempt == MAX_LISTINGS - 1:  # So many replacements are unlikely: a file is really missing.
                 raise DamagedObject(str(error)) from None
         except BadMetadata as error:
             raise DamagedObject(error.reason) from None
@@ -134,14 +139,16 @@ def open_replica(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecret
 
 
 def confirm(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) -> bool:
-    """Make sure that an object is whole, as far as can be told without reading its body, and durable: somebody is about
-    to remove another copy because of this one. False: it is not there. Raises DamagedObject, OSError."""
+    """Verifies an object, without reading its body, and makes it durable. Returns False if it does not exist.
+
+    This is called before another replica is removed in reliance on this one. Raises DamagedObject or OSError.
+    """
     opened = open_replica(fs, partition_path, hash_hex, secrets)
     if opened is None:
         return False
     opened.close()
     directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
-    # Whoever wrote these files (rsync does not) may not have synced them.
+    # The writer of these files may not have synced them. rsync does not.
     for name in _listed(directory):
         try:
             fd = fs.open_read(f"{directory}/{name}")
@@ -156,7 +163,7 @@ def confirm(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) ->
 
 
 def sync_parents(fs: Fs, partition_path: str, hashes: Iterable[str]) -> None:
-    """Make the directories of objects durable that were confirmed, up to the device."""
+    """Syncs the parent directories of confirmed objects, up to the top of the drive."""
     for suffix in sorted({hash_hex[-3:] for hash_hex in hashes}):
         fs.sync_directory(f"{partition_path}/{suffix}")
     fs.sync_directory(partition_path)
@@ -165,13 +172,16 @@ def sync_parents(fs: Fs, partition_path: str, hashes: Iterable[str]) -> None:
 
 
 def removal_order(names: Collection[str]) -> list[str]:
-    """Names of a directory in the order in which they may go: what a reader looks for first goes first, so that it
-    finds nothing rather than an object without its POST; side files after their owners."""
+    """Returns the names of a directory in a safe order of removal.
+
+    The data goes before the .meta files, so that a reader finds no object instead of an object without its POST.
+    Overflow files go after their owners.
+    """
     live = resolve(names)
     data = [live.data.name] if live.data else []
     others = [name for name in live.names if name not in data]
     owned = [name for name in names if overflow_owner(name) in live.names]
-    # What is obsolete goes first of all: as long as its successor is there it counts for nothing.
+    # Obsolete files go first. They are harmless only while the files that supersede them exist.
     return [*live.obsolete, *data, *others, *owned]
 
 
@@ -197,7 +207,7 @@ def _open_data(fs: Fs, directory: str, file: File, times: Times, hash_hex: str, 
         _checked_name(found.name, hash_hex, secrets)
         if found.headers.get(CONTENT_LENGTH) != str(size):
             raise DamagedObject(
-                f"{file.name} holds {size} bytes, its metadata says {found.headers.get(CONTENT_LENGTH)}"
+                f"{file.name} holds {size} bytes, but its metadata says {found.headers.get(CONTENT_LENGTH)}"
             )
     except BaseException:
         os.close(fd)

@@ -1,17 +1,18 @@
-"""Which files of a hash directory count: names → live set, pure.
+"""The pure rules that select the live files of a hash directory from their names.
 
-Everything a reader, a writer, a hasher or an auditor decides about an object starts here, from the names alone:
+Every decision of a reader, writer, hasher or auditor about an object starts from this live set.
 
     1402464677.04188.data                the object's body and metadata
     1402464690.00000.meta                the user metadata of a later POST
-    1402464690.00000-385e.meta           the same, with the time (here 0x385e ticks earlier) its content type was set
-    1402464700.00000.ts                  a tombstone: deleted then
+    1402464690.00000-385e.meta           the same, with the time of its content type (here 0x385e ticks earlier)
+    1402464700.00000.ts                  a tombstone: the object was deleted at that time
     .1402464677.04188.data.<32 hex>      overflow of the .data's metadata (doc/decisions/0004-large-metadata.md)
 
-The newest write wins, whatever arrived first: two nodes that hold the same names agree on the live set, and adding an
-obsolete name changes nothing. Timestamps are compared by value, offsets included. Names of any other shape are left
-alone and reported as unexpected; among them are rsync's temporaries and the fragments of erasure-coded policies, which
-have rules of their own. See doc/formats/objects.md.
+The newest write wins, regardless of the order of arrival. Two replicas with the same names agree on the live set, and
+adding an obsolete name changes nothing. Timestamps are compared by value, including their offsets.
+
+Names of any other form are left alone and reported as unexpected. They include rsync's temporary files and the
+fragments of erasure-coded policies, which have their own rules. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -34,7 +35,10 @@ _RSYNC_TEMPORARY = re.compile(r"\..+\.[0-9A-Za-z_]{6}\Z")
 
 
 class File(NamedTuple):
-    """One file of a hash directory. content_type: when a .meta's content type was set, None when it has none."""
+    """One file of a hash directory.
+
+    `content_type` is the time at which a .meta's content type was set, if it has one.
+    """
 
     name: str
     timestamp: Timestamp
@@ -42,11 +46,12 @@ class File(NamedTuple):
 
 
 class LiveSet(NamedTuple):
-    """What the names mean together.
+    """The live files of a hash directory, and the classification of its other names.
 
-    data, meta, tombstone: the file in effect of each kind. A tombstone in effect has no data beside it; a meta may be
-    alone (its data has not arrived yet) and then serves nobody. content_type_meta: a second, older .meta that is kept
-    because its content type is newer than that of `meta`.
+    data: The live .data file.
+    meta: The live .meta file. If its data has not arrived yet, it is kept but not served.
+    content_type_meta: A second, older .meta file that is kept because its content type is newer than that of `meta`.
+    tombstone: The live tombstone. If there is one, `data` is None.
     """
 
     data: File | None
@@ -54,28 +59,28 @@ class LiveSet(NamedTuple):
     content_type_meta: File | None
     tombstone: File | None
     obsolete: tuple[str, ...]
-    """Names that nothing needs any more, their overflow included, in the order to remove them: owners first."""
+    """The superseded names and their overflow files, in the order of removal: owners first."""
     unexpected: tuple[str, ...]
-    """Names that are none of ours; the overflow of an owner that is not there is one of them."""
+    """The unrecognized names. They include overflow files whose owner is missing."""
 
     @property
     def timestamp(self) -> Timestamp | None:
-        """When the object was last changed, in any way: of its meta, else of its data or tombstone."""
+        """The time of the object's last change: that of its .meta, or else that of its data or tombstone."""
         last = (self.meta or self.data) if self.data else self.tombstone
         return last.timestamp if last else None
 
     @property
     def content_type(self) -> Timestamp | None:
-        """When the content type was set by a POST that is still in effect; None when the data's own counts."""
+        """The time at which a live POST set the content type, or None if the type of the PUT applies."""
         source = self.content_type_meta or self.meta
-        moment = source.content_type if source else None
-        if moment is None or (self.data is not None and moment <= self.data.timestamp):
+        set_at = source.content_type if source else None
+        if set_at is None or (self.data is not None and set_at <= self.data.timestamp):
             return None
-        return moment
+        return set_at
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names in effect."""
+        """The names of the live files."""
         files = (self.data, self.meta, self.content_type_meta, self.tombstone)
         return tuple(file.name for file in files if file is not None)
 
@@ -96,23 +101,23 @@ def tombstone_name(timestamp: Timestamp) -> str:
 
 
 def overflow_name(owner: str, checksum: str) -> str:
-    """The side file that holds the metadata of `owner` whose MD5 is `checksum`."""
+    """Returns the name of the overflow file of `owner`, for the metadata whose MD5 is `checksum`."""
     return f".{owner}.{checksum}"
 
 
 def is_rsync_temporary(name: str) -> bool:
-    """Whether rsync leaves such a name behind when it is interrupted: .name.XXXXXX."""
+    """Returns whether a name has the form that an interrupted rsync leaves behind: .name.XXXXXX."""
     return _RSYNC_TEMPORARY.match(name) is not None
 
 
 def overflow_owner(name: str) -> str | None:
-    """The file whose metadata a side file holds; None for any other name."""
+    """Returns the name of the file that an overflow file belongs to, or None for any other name."""
     matched = _OVERFLOW.match(name)
     return None if matched is None else matched[1]
 
 
 def resolve(names: Iterable[str]) -> LiveSet:
-    """The live set of the names in one hash directory, in any order. Never raises."""
+    """Returns the live set for the names in one hash directory, which may be in any order. Never raises."""
     names = tuple(names)
     if len(names) == 1 and names[0].endswith(DATA):
         return _lone_data(names[0])
@@ -121,7 +126,7 @@ def resolve(names: Iterable[str]) -> LiveSet:
 
 @lru_cache(maxsize=1024)
 def _lone_data(name: str) -> LiveSet:
-    """Most directories hold one file, and those read most are read again."""
+    """Resolves a single .data file. This is cached, because it is the usual case and hot objects are read often."""
     _, file = _parse(name)
     return _resolve((name,)) if file is None else LiveSet(file, None, None, None, (), ())
 
@@ -156,14 +161,14 @@ def _parse(name: str) -> tuple[str, File | None]:
 
 
 def _decide(kinds: dict[str, list[File]], overflow: list[tuple[str, str]], unexpected: list[str]) -> LiveSet:
-    # 1. The newest tombstone ends everything that is not newer, its own kind included.
+    # 1. The newest tombstone supersedes every file that is not newer, including other tombstones.
     tombstone = _newest(kinds[TOMBSTONE])
-    # 2. The newest data that survived ends tombstones and POSTs that are not newer than it.
+    # 2. The newest remaining data supersedes the tombstones and POSTs that are not newer.
     data = _newest(kinds[DATA])
     if data and tombstone:
         data, tombstone = (data, None) if data.timestamp > tombstone.timestamp else (None, tombstone)
     floor = data or tombstone
-    # 3. Of the POSTs after that the newest counts, and one more if its content type is newer.
+    # 3. Of the later POSTs, the newest is live. A second one is live if its content type is newer.
     meta = content_type_meta = None
     if kinds[META]:
         metas = [file for file in kinds[META] if floor is None or file.timestamp > floor.timestamp]
@@ -172,9 +177,9 @@ def _decide(kinds: dict[str, list[File]], overflow: list[tuple[str, str]], unexp
 
     kept = (data, meta, content_type_meta, tombstone)
     obsolete = [file.name for files in kinds.values() for file in files if file not in kept]
-    ended = set(obsolete)
+    superseded = set(obsolete)
     for owner, name in overflow:
-        if owner in ended:
+        if owner in superseded:
             obsolete.append(name)
         elif not any(file and file.name == owner for file in kept):
             unexpected.append(name)
@@ -188,7 +193,7 @@ def _newest(files: list[File]) -> File | None:
 
 
 def _meta_order(file: File) -> tuple[Timestamp, Timestamp, str]:
-    """Newest first by POST; of two at one moment, the one that knows the newer content type."""
+    """Returns the sort key of a POST: its timestamp, with ties broken by the newer content type."""
     return file.timestamp, file.content_type or _NEVER, file.name
 
 

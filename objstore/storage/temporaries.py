@@ -1,10 +1,10 @@
-"""What lies in a device's tmp[-N] and never got a name: uploads that a crash cut off, copies nobody fetched.
+"""Removal of old files from a drive's tmp[-N], such as uploads interrupted by a crash and copies never collected.
 
-A file that is still on its way is younger than anybody's patience with it: whoever writes, links or renames it changes
-its inode, and the time of that (ctime) cannot be set by those who carry older times along, as rsync does. One that is
-renamed away while we look is not ours any more; one that is removed under an upload that slept for longer than the age
-fails that upload, before it is acknowledged. See doc/formats/names.md and doc/formats/objects.md. Called from native
-threads.
+A file that is still in use has a recent ctime, because writing, linking or renaming it changes its inode. Programs that
+preserve older times, such as rsync, cannot set the ctime. A file that is renamed during the scan is skipped. If an
+upload stalls for longer than the age limit and its file is removed, the upload fails before it is acknowledged.
+
+These functions run in native threads. See doc/formats/names.md and doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -18,8 +18,10 @@ from objstore.runtime.fs import Fs
 
 
 def old_temporaries(directory: str, now: Timestamp, age_s: float) -> list[str]:
-    """Paths of the plain files in a directory, which need not be there, that nobody has changed for longer than age_s.
-    Raises OSError of a disk that cannot be read."""
+    """Returns the paths of the regular files in a directory that have not changed for longer than age_s.
+
+    The directory need not exist. Raises OSError if it cannot be read.
+    """
     try:
         names = os.listdir(directory)
     except (FileNotFoundError, NotADirectoryError):
@@ -28,7 +30,7 @@ def old_temporaries(directory: str, now: Timestamp, age_s: float) -> list[str]:
 
 
 def remove_old(fs: Fs, paths: Iterable[str], now: Timestamp, age_s: float) -> int:
-    """Remove those that are old still; how many. Raises OSError."""
+    """Removes the files that are still old, and returns their number. Raises OSError."""
     return sum(fs.unlink(path) for path in paths if _is_old(path, now, age_s))
 
 

@@ -1,17 +1,20 @@
-"""Marks: since when names on a device may lack their container rows, should the process that gave them not live on.
+"""Intent markers, which record since when the objects on a drive may lack their container rows if a process dies.
 
-    <device>/untold/<32 hex digits>     one of each process that changes objects on the device:
-        8 bytes      2 × nanoseconds of wall time, + 1 when no change was open then; little-endian, signed
-        the rest     the boot id of the machine, ASCII
+    <device>/untold/<32 hex digits>     one file for each process that changes objects on the drive:
+        8 bytes      2 × wall-clock nanoseconds, + 1 if no change was open at that time; little-endian, signed
+        the rest     the boot id of the node, in ASCII
 
-An object's name is durable before its row is safe, and what comes between the two is short; a process that is killed
-there leaves an object that no listing knows. So each has a mark that says since when it has had changes open, or when
-its last one was closed, and holds a lock on it while it lives. Nothing of that is synced but the mark's first content:
-after a kill the mark says exactly what was open; after a power cut it may be late, and never says too much. The row is
-never written before the name instead: that would list objects that are not there.
+An object is durable shortly before its container update is safe. A process that is killed in between leaves an object
+that no listing shows. The row cannot be written first, because the listing would then show objects that do not exist.
 
-object/changes.py keeps the mark of a server; object/passes/unreported.py finds those whose process is gone, and reports
-the rows. Nobody removes a copy meanwhile whose row may be unsafe (removal.py).
+Each process therefore keeps a marker, and holds a lock on it for as long as it lives. The marker records when the
+oldest open change began, or when the last change was closed. Only its initial content is synced. After a kill, the
+marker is exact. After a power failure it may hold an older time, which covers more objects than necessary but never
+fewer.
+
+object/updates/intent_markers.py maintains a server's marker. object/passes/update/unreported.py finds the markers of
+dead processes and sends the missing rows. In the meantime, no replica whose row may be unsafe is removed
+(storage/files/removal.py).
 """
 
 from __future__ import annotations
@@ -27,13 +30,13 @@ from objstore.runtime.fs import Fs
 from objstore.storage.layout import DeviceLayout
 
 MARGIN_NS = 2_000_000_000
-"""The kernel dates files by a clock that is some milliseconds behind, and clocks are set a little now and then."""
+"""The margin allows for file times, which lag the clock by a few milliseconds, and for small clock adjustments."""
 _VALUE_BYTES = 8
 _NAME_CHARS = 32
 
 
 class Mark:
-    """The mark of this process on one device."""
+    """The intent marker of this process on one drive."""
 
     def __init__(self, fs: Fs, fd: int, path: str) -> None:
         self._fs = fs
@@ -41,24 +44,30 @@ class Mark:
         self._path = path
 
     def set(self, since_ns: int, is_idle: bool) -> None:
-        """since_ns: when the oldest change that is open was begun; without any, now. Raises OSError."""
+        """Updates the marker.
+
+        since_ns is the start of the oldest open change, or now if none is open. Raises OSError.
+        """
         self._fs.write_at(self._fd, _encoded(since_ns, is_idle), 0)
 
     def is_in_place(self) -> bool:
-        """Whether its file still stands where others look: the disk may have been replaced."""
+        """Returns whether the file is still at its path. It is not if the drive has been replaced."""
         with suppress(OSError):
             return os.path.samestat(os.stat(self._path), os.fstat(self._fd))
         return False
 
     def abandon(self) -> None:
-        """Let go of it as it stands: it is for the updater now, as if this process had ended."""
+        """Releases the marker unchanged, so that the updater handles it as if this process had ended."""
         os.close(self._fd)
 
 
 @dataclass(frozen=True, slots=True)
 class Abandoned:
-    """A mark whose process is gone, held by its finder. since_ns: names since then may lack their rows; None: none
-    does. fd: to be closed by whoever has it."""
+    """The marker of a dead process, locked by the process that found it.
+
+    fd: The descriptor that holds the lock. abandoned() closes it.
+    since_ns: Objects written since this time may lack their rows. None means that no row is missing.
+    """
 
     path: str
     fd: int
@@ -66,12 +75,12 @@ class Abandoned:
 
 
 def boot_id() -> str:
-    """Of this run of the machine."""
+    """Returns the id of the current boot of this node."""
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
 def make_mark(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> Mark:
-    """A new mark with a change open, durable and held. Raises OSError."""
+    """Creates a durable, locked marker that records an open change. Raises OSError."""
     directory = layout.unreported()
     fs.make_directories(directory)
     path = f"{directory}/{uuid.uuid4().hex}"
@@ -80,7 +89,7 @@ def make_mark(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> Mark:
     try:
         fs.write(fd, _encoded(since_ns, False) + boot.encode())
         fs.sync(fd)
-        # Before it has its name: nobody may find it free.
+        # Lock the file before it is renamed, so that no other process finds it unlocked.
         fs.hold(fd)
         fs.rename(temporary, path)
         fs.sync_directory(directory)
@@ -92,7 +101,7 @@ def make_mark(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> Mark:
 
 
 def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[Abandoned]:
-    """Marks whose processes are gone, each held until the next is asked for. Raises OSError."""
+    """Yields the markers of dead processes. Each stays locked until the next one is requested. Raises OSError."""
     for path in _paths(layout):
         try:
             fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
@@ -106,12 +115,12 @@ def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[Abandoned]:
 
 
 def has_abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> bool:
-    """Raises OSError."""
+    """Returns whether a drive has the marker of a dead process. Raises OSError."""
     return any(True for _ in abandoned(fs, layout, boot))
 
 
 def unsafe_since(fs: Fs, layout: DeviceLayout, boot: str) -> int | None:
-    """Names given on the device since then (nanoseconds) may lack their rows; None: none does. Raises OSError."""
+    """Returns the time in nanoseconds since which objects on a drive may lack their rows, or None. Raises OSError."""
     found = []
     for path in _paths(layout):
         try:
@@ -126,8 +135,10 @@ def unsafe_since(fs: Fs, layout: DeviceLayout, boot: str) -> int | None:
 
 
 def changed_ns(path: str) -> int:
-    """When a name in a directory, or a file, was last changed: not what a copying program says (mtime). 0: it is not
-    there."""
+    """Returns the ctime of a file or directory, or 0 if it does not exist.
+
+    Unlike mtime, a copying tool cannot set it.
+    """
     try:
         return os.stat(path).st_ctime_ns
     except (FileNotFoundError, NotADirectoryError):
@@ -143,14 +154,17 @@ def _paths(layout: DeviceLayout) -> list[str]:
 
 
 def _since(fd: int, boot: str, *, is_alive: bool) -> int | None:
-    """A mark of an earlier run of the machine may be older than what came after it, so its idleness says nothing. Of
-    one that cannot be understood its file's time counts: nobody has changed it since."""
+    """Returns the time since which one marker's objects may lack their rows, or None if it is idle.
+
+    A marker from an earlier boot may have lost its last updates, so its idle flag is ignored. For a truncated marker,
+    the file's ctime is used, because it has not been updated since then.
+    """
     content = os.pread(fd, 256, 0)
     if len(content) <= _VALUE_BYTES:
         return os.fstat(fd).st_ctime_ns - MARGIN_NS
     value = int.from_bytes(content[:_VALUE_BYTES], "little", signed=True)
-    is_of_this_run = is_alive or content[_VALUE_BYTES:] == boot.encode()
-    return None if value & 1 and is_of_this_run else (value >> 1) - MARGIN_NS
+    is_of_this_boot = is_alive or content[_VALUE_BYTES:] == boot.encode()
+    return None if value & 1 and is_of_this_boot else (value >> 1) - MARGIN_NS
 
 
 def _encoded(since_ns: int, is_idle: bool) -> bytes:

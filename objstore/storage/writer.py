@@ -1,16 +1,18 @@
-"""Writing one file of a hash directory so that a crash at any point leaves the old object or the new one, whole.
+"""Crash-safe writes of one file of a hash directory. A crash leaves either the old or the new object, complete.
 
-The order, each step before the next:
-    1. directories are made; their new names are synced in step 6, when one journal commit covers them all
-    2. the body goes into a file without a name (O_TMPFILE; a temporary in tmp[-N] where the file system has none)
-    3. metadata into its attributes, what does not fit into a side file, named and synced first; an upload that may be
-       large is synced
-    4. under the partition's lock: the suffix is listed as changed; list and file are made durable in one go
-    5. still under the lock, if no promise is in the way (promises.py): the file gets its name. If the name is taken, by
-       a temporary name renamed over it: never unlinked first, or there would be a moment without any copy
-    6. the hash directory is synced, then every parent that got a new entry
-    7. what the file supersedes is removed
-After 6 the write is acknowledged. Before 5 nobody can see it. See doc/formats/objects.md.
+The steps run in this order:
+
+1. The directories are created. Their entries are synced in step 6, where one journal commit covers them all.
+2. The body is written to an anonymous file (O_TMPFILE), or to a temporary file in tmp[-N] if that is unsupported.
+3. The metadata is written to the file's attributes. Metadata that does not fit goes to an overflow file, which is
+   linked and synced first. An upload that may be large is synced now.
+4. Under the partition's lock, the suffix is invalidated. hashes.invalid and the file are synced together.
+5. Still under the lock, the file is linked unless a promise blocks it (promises.py). If the name exists, the file is
+   linked under a temporary name and renamed over it. Unlinking first would leave a moment without any copy.
+6. The hash directory is synced, together with every parent directory that has a new entry.
+7. The superseded files are removed.
+
+No reader can see the write before step 5, and it may be acknowledged after step 6. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -40,17 +42,21 @@ from objstore.storage.resolve import data_name, overflow_name, overflow_owner
 from objstore.wire.promise import Order
 
 PREALLOCATE_FROM_BYTES = 1 << 16
-"""Smaller bodies go out in one write, which reserves their blocks itself."""
+"""A smaller body is written with one call, which allocates its blocks itself."""
 MAX_LINK_ATTEMPTS = 3
-"""How often the directories are made again because a cleaner removed them as empty."""
+"""The maximum number of attempts to create directories that a cleaner concurrently removes because they are empty."""
 
 _NO_UNNAMED_FILES = frozenset({errno.EOPNOTSUPP, errno.EISDIR, errno.EINVAL})
 
 
 @dataclass(frozen=True, slots=True)
 class WriteSettings:
-    """bytes_per_sync: flush this often, so that a large upload does not end in one long stall. past_cache_from_bytes:
-    larger uploads go straight to the disk: half the CPU, and what is read often stays in the page cache."""
+    """The tuning of uploads.
+
+    bytes_per_sync: An upload is flushed after this many bytes, so that a large one does not end in one long stall.
+    past_cache_from_bytes: Larger uploads use direct I/O, which halves the CPU cost and keeps hot data in the page
+    cache.
+    """
 
     bytes_per_sync: int = 512 << 20
     past_cache_from_bytes: int = 5 << 20
@@ -58,7 +64,7 @@ class WriteSettings:
 
 
 class NamedLater:
-    """A file of one hash directory that has no name yet."""
+    """A new file of one hash directory that is not linked into it yet."""
 
     def __init__(self, fs: Fs, layout: DeviceLayout, address: ObjectAddress) -> None:
         self.fs = fs
@@ -73,7 +79,7 @@ class NamedLater:
         self.is_new_directory = False
 
     def open(self, *, expects_directory: bool = False) -> None:
-        """Steps 1 and 2. expects_directory: the hash directory is likely to be there. Raises OSError."""
+        """Performs steps 1 and 2. expects_directory is a hint that the hash directory exists. Raises OSError."""
         if expects_directory:
             try:
                 self.fd = self.fs.open_unnamed(self.directory)
@@ -83,14 +89,14 @@ class NamedLater:
                     raise
         for _ in range(MAX_LINK_ATTEMPTS):
             changed = self.fs.create_directories(self.directory)
-            # What another writer puts there meanwhile, that writer cleans: it finds the directory made.
+            # A concurrent writer finds that the directory exists, and therefore does the cleaning itself.
             self.is_new_directory = bool(changed)
             self._unsynced += changed
             try:
                 self.fd = self.fs.open_unnamed(self.directory)
                 return
             except FileNotFoundError:
-                continue  # A cleaner removed the empty directory in between.
+                continue  # A cleaner has removed the empty directory in the meantime.
             except OSError as error:
                 if error.errno not in _NO_UNNAMED_FILES:
                     raise
@@ -98,7 +104,7 @@ class NamedLater:
             self.fs.create_directories(directory)
             self.fd, self._temporary = self.fs.open_temporary(directory)
             return
-        raise OSError(errno.ENOENT, "the directory keeps vanishing", self.directory)
+        raise OSError(errno.ENOENT, "the directory was removed repeatedly", self.directory)
 
     def publish(
         self,
@@ -110,15 +116,17 @@ class NamedLater:
         *,
         is_small: bool = False,
     ) -> None:
-        """Steps 3 to 7. is_small: what is left to sync, so that the partition may wait for it. Raises OSError,
-        LockTimeout, Promised, LostPromise."""
+        """Performs steps 3 to 7. Raises OSError, LockTimeout, Promised or LostPromise.
+
+        is_small: So little data is left to sync that it can be synced while the partition's lock is held.
+        """
         blob = metadata.encode(found)
         if not metadata.write(self.fs, self.fd, blob):
             self._write_overflow(name, blob)
         if not is_small:
             self.fs.sync(self.fd)
-        self._give_name(name, admission, (self.fd,) if is_small else ())
-        # Together: a directory that is not durable yet loses only a name that nobody has been promised yet.
+        self._link_under_lock(name, admission, (self.fd,) if is_small else ())
+        # The order does not matter: until all directories are durable, a crash loses only an unacknowledged write.
         self.fs.sync_directories([self.directory, *dict.fromkeys(self._unsynced)])
         if next_part_power is not None:
             self._link_in_next_partition(name, blob, next_part_power, rules)
@@ -136,21 +144,23 @@ class NamedLater:
             self._temporary = None
 
     def _write_overflow(self, owner: str, blob: bytes) -> None:
-        """The side file, named and durable before its owner is. Its name holds its checksum: one that is there is
-        the same."""
+        """Writes the overflow file, which is linked and durable before its owner is.
+
+        Its name contains its checksum, so an existing file of that name has the same content.
+        """
         path = f"{self.directory}/{overflow_name(owner, metadata.checksum_of(blob))}"
-        side = NamedLater(self.fs, self.layout, self.address)
-        side.open()
+        overflow = NamedLater(self.fs, self.layout, self.address)
+        overflow.open()
         try:
-            self.fs.write(side.fd, blob)
-            self.fs.sync(side.fd)
+            self.fs.write(overflow.fd, blob)
+            self.fs.sync(overflow.fd)
             with suppress(FileExistsError):
-                side.link(path)
+                overflow.link(path)
         finally:
-            side.close()
+            overflow.close()
         self.fs.sync_directory(self.directory)
 
-    def _give_name(self, name: str, admission: Admission, unsynced: Sequence[int]) -> None:
+    def _link_under_lock(self, name: str, admission: Admission, unsynced: Sequence[int]) -> None:
         path = f"{self.directory}/{name}"
         promise = self.layout.promise(self.address)
         for attempt in range(MAX_LINK_ATTEMPTS):
@@ -161,7 +171,7 @@ class NamedLater:
                     try:
                         self._link_or_replace(path)
                     except FileNotFoundError:
-                        # The hasher removed the empty directory; it cannot again while the lock is held.
+                        # The hasher removed the empty directory. It cannot do so again while the lock is held.
                         self._unsynced += self.fs.create_directories(self.directory)
                         self._link_or_replace(path)
                     if admission.order is Order.PROMISED:
@@ -182,28 +192,28 @@ class NamedLater:
             self.fs.link(self.fd, path)
         except FileExistsError:
             directory, name = os.path.split(path)
-            # The shape of rsync's temporaries, which every implementation clears away when they are old.
-            stand_in = f"{directory}/.{name}.{os.urandom(3).hex()}"
-            self.fs.link(self.fd, stand_in)
-            self.fs.rename(stand_in, path)
+            # This is the format of rsync's temporary names, which every implementation removes when they are old.
+            temporary = f"{directory}/.{name}.{os.urandom(3).hex()}"
+            self.fs.link(self.fd, temporary)
+            self.fs.rename(temporary, path)
             self._has_replaced = True
 
     def link(self, path: str) -> None:
-        """Give the file a name that is not taken. Raises FileExistsError."""
+        """Links the file under a new name. Raises FileExistsError."""
         if self._temporary is None:
             self.fs.link(self.fd, path)
         else:
             self.fs.link_name(self._temporary, path)
 
     def _drop_overflow_of_replaced(self, owner: str, blob: bytes) -> None:
-        """The side file of the file whose name this one took."""
-        mine = overflow_name(owner, metadata.checksum_of(blob))
+        """Removes the overflow file of the file that this one has replaced."""
+        own_overflow = overflow_name(owner, metadata.checksum_of(blob))
         for name in os.listdir(self.directory):
-            if name != mine and overflow_owner(name) == owner:
+            if name != own_overflow and overflow_owner(name) == owner:
                 self.fs.unlink(f"{self.directory}/{name}")
 
     def _link_in_next_partition(self, name: str, blob: bytes, part_power: int, rules: CleaningRules) -> None:
-        """A second name where the object will live once the partition power has grown."""
+        """Also links the file into the partition that the object will belong to after the partition power increase."""
         partition = str(partition_of(bytes.fromhex(self.address.hash_hex), 32 - part_power))
         if partition == self.address.partition:
             return
@@ -224,7 +234,7 @@ class NamedLater:
 
 
 class DiskWriter:
-    """An upload to disk: the Writer of the engine's contract."""
+    """An upload to a drive. It implements the Writer of the engine's contract."""
 
     def __init__(
         self,
@@ -234,18 +244,18 @@ class DiskWriter:
         machine: Callable[[], Machine],
     ) -> None:
         self._file = file
-        self._machine = machine
+        self._boot_time = machine
         self._settings = settings
         self._rules = rules
         self._size = 0
         self._synced = 0
         self._in_cache = 0
         self._crc = EMPTY
-        self._is_past_cache = False
+        self._is_direct_io = False
 
     def go_past_cache(self) -> None:
-        """Write straight to the disk for as long as it takes what comes."""
-        self._is_past_cache = self._file.fs.bypass_cache(self._file.fd, True)
+        """Switches to direct I/O, which stays on for as long as the writes are aligned."""
+        self._is_direct_io = self._file.fs.bypass_cache(self._file.fd, True)
 
     @property
     def size(self) -> int:
@@ -272,14 +282,14 @@ class DiskWriter:
 
     def _append(self, data: memoryview) -> None:
         fs, fd = self._file.fs, self._file.fd
-        if self._is_past_cache:
+        if self._is_direct_io:
             whole_pages = len(data) // PAGESIZE * PAGESIZE
             data = data[fs.write_past_cache(fd, data[:whole_pages]) :]
             if not data:
                 return
-            # The odd end of the body, or bytes that do not lie as the disk wants them.
+            # This is the unaligned end of the body, or a buffer that is not aligned for direct I/O.
             fs.bypass_cache(fd, False)
-            self._is_past_cache = False
+            self._is_direct_io = False
         fs.write(fd, data)
         self._in_cache += len(data)
 
@@ -291,11 +301,11 @@ class DiskWriter:
         next_part_power: int | None = None,
         order: Order = Order.BY_DATE,
     ) -> None:
-        kept = Metadata(self._file.address.name, data_headers(timestamp, headers, self._size, self._crc))
-        admission = Admission(timestamp, order, self._machine)
+        stored = Metadata(self._file.address.name, data_headers(timestamp, headers, self._size, self._crc))
+        admission = Admission(timestamp, order, self._boot_time)
         with disk_errors(self._file.address.device):
             self._file.publish(
-                data_name(timestamp), kept, next_part_power, self._rules(), admission, is_small=self.ends_quickly
+                data_name(timestamp), stored, next_part_power, self._rules(), admission, is_small=self.ends_quickly
             )
 
     def __enter__(self) -> Self:

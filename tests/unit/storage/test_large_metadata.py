@@ -109,7 +109,7 @@ def test_a_missing_side_file_is_damage_not_a_shorter_set(small):
     (side,) = side_files(small)
     (directory_of(small, ADDRESS) / side).unlink()
     engine = make_disk_engine(small)
-    with pytest.raises(Corrupt, match="side file"):
+    with pytest.raises(Corrupt, match="overflow file"):
         engine.open(ADDRESS)
     assert engine.open(ADDRESS) == Absent(None)
 

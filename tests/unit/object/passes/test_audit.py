@@ -112,7 +112,7 @@ class TestDamage:
         put(engine, bad, x_object_sysmeta_objstore_checksum=client_checksum(algorithm, b"hallo"))
         counts, _ = audit(make_auditor(tmp_path, clock))
         assert counts["passes"] == 2 and "quarantined" not in counts
-        (line,) = [record.getMessage() for record in caplog.records if "that of its client" in record.getMessage()]
+        (line,) = [record.getMessage() for record in caplog.records if "but its client supplied" in record.getMessage()]
         assert bad.name in line and names_of(tmp_path, bad)
 
     def test_of_one_object_leaves_its_neighbours_alone(self, tmp_path, clock, engine):
