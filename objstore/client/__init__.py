@@ -1,4 +1,4 @@
-"""Layer 3: a client of a Swift API over the network: logging in, requests, listings, and whole transfers of files.
+"""Layer 3: a network client of the Swift API, with authentication, requests, listings and whole file transfers.
 
-Native threads and the standard library's sockets: nothing here needs the hub. Decision: doc/decisions/0015.
+It uses native threads and the standard library's sockets, and does not need the hub. See decision 15 in doc/decisions/.
 """

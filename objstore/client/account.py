@@ -1,6 +1,6 @@
-"""What can be asked of an account: its containers and objects, as values. Over client/session.py.
+"""Operations on the containers and objects of one account, built on client/session.py.
 
-Paths are text, unquoted: /container[/object]; '' is the account. Source: Swift API reference.
+Paths are unquoted text of the form /container[/object], and '' is the account. Source: Swift API reference.
 """
 
 from __future__ import annotations
@@ -21,15 +21,18 @@ from objstore.http.status import HTTPStatus, is_success
 _PAGE_ROWS = 10_000
 _REPORT = {"Accept": "application/json"}
 _BULK_LINES = 1000
-"""Of one bulk delete, where the cluster does not say fewer."""
+"""The number of names in one bulk delete, unless the cluster's limit is lower."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A line of a listing. size_bytes: of a container, all in it. count: objects of a container.
+    """One entry of a listing.
 
-    is_directory: names with this beginning were rolled up (delimiter). is_manifest: a static large object, where the
-    cluster's listings say so."""
+    size_bytes: The size of an object, or the total size of a container.
+    count: The number of objects in a container.
+    is_directory: The entry is a common prefix of names that were rolled up at the delimiter.
+    is_manifest: The entry is a static large object. This is set only if the cluster's listings report it.
+    """
 
     name: str
     size_bytes: int = 0
@@ -43,7 +46,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class BulkResult:
-    """errors: (path, status line)."""
+    """The result of a bulk delete. Each error is a (path, status line) pair."""
 
     deleted: int
     missing: int
@@ -51,7 +54,7 @@ class BulkResult:
 
 
 class Account:
-    """Raises ClientError, of which Refused has the status, from every method."""
+    """One account. Every method raises ClientError, whose subclass RequestRefused carries the status."""
 
     def __init__(self, session: Session) -> None:
         self.session = session
@@ -62,12 +65,12 @@ class Account:
         return unquote(urlsplit(self.session.storage_url).path.rstrip("/").rpartition("/")[2])
 
     def head(self, path: str = "", query: Mapping[str, str] | None = None) -> Headers | None:
-        """The headers of what is at a path; None when there is nothing."""
-        answer = self.session.request("HEAD", path, query=query, also=(HTTPStatus.NOT_FOUND,))
-        return answer.headers if answer.status != HTTPStatus.NOT_FOUND else None
+        """Returns the headers of an account, container or object, or None if it does not exist."""
+        response = self.session.request("HEAD", path, query=query, also=(HTTPStatus.NOT_FOUND,))
+        return response.headers if response.status != HTTPStatus.NOT_FOUND else None
 
     def get(self, path: str, query: Mapping[str, str] | None = None, headers: Headers | None = None) -> Answer:
-        """GET a short body: it is held in memory as a whole."""
+        """Sends a GET for a short body, which is loaded into memory."""
         return self.session.request("GET", path, query=query, headers=headers)
 
     def put(
@@ -81,67 +84,79 @@ class Account:
         return self.session.request("PUT", path, headers=headers, body=sent, query=query)
 
     def post(self, path: str, headers: Headers) -> Answer:
-        """Set metadata."""
+        """Sets metadata."""
         return self.session.request("POST", path, headers=headers)
 
     def versions(self, container: str, name: str) -> list[Mapping[str, Any]]:
-        """Rows of all versions of an object that there are, the newest first; of the object where none are kept."""
-        answer = self.get(f"/{container}", {"versions": "", "prefix": name, "format": "json"})
+        """Returns the listing entries of an object's versions, newest first.
+
+        Without versioning there is at most one.
+        """
+        response = self.get(f"/{container}", {"versions": "", "prefix": name, "format": "json"})
         try:
-            # Names in their order: what is called so comes before what begins so.
-            return [row for row in json.loads(answer.body) if row.get("name") == name]
+            # The listing is sorted, so the exact name comes before longer names with this prefix.
+            return [row for row in json.loads(response.body) if row.get("name") == name]
         except (ValueError, AttributeError, TypeError, RecursionError):
-            raise ClientError("a listing that cannot be read") from None
+            raise ClientError("the listing cannot be parsed") from None
 
     def tags(self, container: str, name: str = "") -> Mapping[str, str]:
-        """Of an object, or of the container itself."""
+        """Returns the tags of an object, or of the container if `name` is ''."""
         return _tags(self.get(f"/{container}", {"tags-of": name, "limit": "1"}))
 
     def replace_tags(self, container: str, name: str, tags: Mapping[str, str]) -> Mapping[str, str]:
-        """All of them; what there is then."""
+        """Replaces all tags, and returns the new set."""
         headers, body = {"Content-Type": "application/json"}, Bytes(json.dumps(tags).encode())
         return _tags(self.session.request("POST", f"/{container}", query={"tags-of": name}, headers=headers, body=body))
 
     def access(self, container: str, name: str, user: str) -> Mapping[str, Any]:
-        """Who may do what, as doc/api.md has it. name '': to the container. user '': everybody."""
-        answer = self.get(f"/{container}", {"access-of": name, "user": user, "limit": "1"})
-        return _object(answer, "this cluster does not say who may do what")
+        """Returns the access report that doc/api.md describes.
+
+        name: The object, or '' for the container.
+        user: The user to report on, or '' for all users.
+        """
+        response = self.get(f"/{container}", {"access-of": name, "user": user, "limit": "1"})
+        return _object(response, "this cluster does not support access reports")
 
     def copy(self, source: str, to: str) -> str:
-        """Within the cluster; the ETag of the copy, '' where that is not told. Blanks of the answer keep a connection
-        that has to wait for a large one."""
+        """Copies an object on the server, and returns the ETag of the copy, or '' if it is not reported.
+
+        The server sends whitespace as a heartbeat, which keeps the connection alive during a large copy.
+        """
         headers = {"X-Copy-From": quoted(source), **_REPORT}
-        answer = self.session.request("PUT", to, query={"heartbeat": "on"}, headers=headers)
-        found = answer.headers if answer.status != HTTPStatus.ACCEPTED else _copy_report(f"PUT {to}", answer.body)
+        response = self.session.request("PUT", to, query={"heartbeat": "on"}, headers=headers)
+        found = response.headers if response.status != HTTPStatus.ACCEPTED else _copy_report(f"PUT {to}", response.body)
         return found.get("etag", "").strip('"')
 
     def delete(self, path: str, query: Mapping[str, str] | None = None) -> bool:
-        """Whether it was there; True when that cannot be told, because the first answer got lost."""
-        answer = self.session.request("DELETE", path, query=query, also=(HTTPStatus.NOT_FOUND,))
-        return answer.status != HTTPStatus.NOT_FOUND or answer.attempts > 1
+        """Deletes a container or object, and returns whether it existed. After a retry this is unknown, and True."""
+        response = self.session.request("DELETE", path, query=query, also=(HTTPStatus.NOT_FOUND,))
+        return response.status != HTTPStatus.NOT_FOUND or response.attempts > 1
 
     def delete_many(self, paths: Iterable[str]) -> BulkResult:
-        """Delete these objects by one request; at most bulk_lines of them."""
+        """Deletes up to bulk_lines objects with one request."""
         lines = "".join(f"{quote(path.encode('utf-8', 'surrogateescape'))}\n" for path in paths)
         headers = {"Content-Type": "text/plain", **_REPORT}
-        answer = self.session.request(
+        response = self.session.request(
             "POST", query={"bulk-delete": ""}, headers=headers, body=Bytes(lines.encode("ascii"))
         )
-        return _bulk_result("bulk delete", answer)
+        return _bulk_result("bulk delete", response)
 
     def delete_large(self, path: str) -> BulkResult:
-        """A static large object with its segments."""
+        """Deletes a static large object and its segments."""
         query = {"multipart-manifest": "delete"}
-        answer = self.session.request("DELETE", path, query=query, headers=_REPORT, also=(HTTPStatus.NOT_FOUND,))
-        if answer.status == HTTPStatus.NOT_FOUND:
+        response = self.session.request("DELETE", path, query=query, headers=_REPORT, also=(HTTPStatus.NOT_FOUND,))
+        if response.status == HTTPStatus.NOT_FOUND:
             return BulkResult(0, 1, ())
-        return _bulk_result(f"DELETE {path}", answer)
+        return _bulk_result(f"DELETE {path}", response)
 
     def objects(
         self, container: str, prefix: str = "", delimiter: str = "", *, limit: int = 0, is_unseen_empty: bool = False
     ) -> Iterator[Row]:
-        """Page by page, as they are asked for. limit: of one page, and then no more. is_unseen_empty: a
-        container that is not there, or that only may be written to, counts as an empty one."""
+        """Yields the objects of a container, and fetches the pages on demand.
+
+        limit: If not 0, only one page of this size is fetched.
+        is_unseen_empty: Treats a container that is missing or write-only as empty.
+        """
         yield from self._listing(f"/{container}", prefix, delimiter, limit, is_unseen_empty)
 
     def containers(self, prefix: str = "", delimiter: str = "") -> Iterator[Row]:
@@ -154,9 +169,9 @@ class Account:
             if delimiter:
                 query["delimiter"] = delimiter
             also = (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN) if is_unseen_empty else ()
-            answer = self.session.request("GET", path, query=query, also=also)
-            rows = _rows(answer.body) if is_success(answer.status) else []
-            # Whoever pages in circles is not a listing.
+            response = self.session.request("GET", path, query=query, also=also)
+            rows = _rows(response.body) if is_success(response.status) else []
+            # A page that does not advance past the marker would cause an endless loop.
             if not rows or rows[-1].name <= marker:
                 return
             yield from rows
@@ -164,57 +179,57 @@ class Account:
                 return
             marker = rows[-1].name
 
-    # What the cluster can do
+    # Capabilities of the cluster
 
     @property
     def info(self) -> Mapping[str, Any]:
-        """/info; empty when the cluster does not tell."""
+        """The content of /info, or an empty mapping if the cluster does not provide it."""
         if self._info is None:
-            answer = self.session.get_beside("/info")
+            response = self.session.get_beside("/info")
             try:
-                found = json.loads(answer.body) if is_success(answer.status) else {}
+                found = json.loads(response.body) if is_success(response.status) else {}
             except (ValueError, RecursionError):
                 found = {}
             self._info = found if isinstance(found, dict) else {}
         return self._info
 
     def limit(self, section: str, key: str, default: int) -> int:
-        """A number that /info says."""
+        """Returns a positive number from /info, or the default."""
         entry = self.info.get(section)
         value = entry.get(key) if isinstance(entry, Mapping) else None
         return value if isinstance(value, int) and value > 0 else default
 
     @property
     def bulk_lines(self) -> int:
-        """How many names one bulk delete may have; 0: the cluster has no bulk delete."""
+        """The maximum number of names in one bulk delete, or 0 if the cluster does not support bulk delete."""
         if "bulk_delete" not in self.info:
             return 0
         return min(_BULK_LINES, self.limit("bulk_delete", "max_deletes_per_request", _BULK_LINES))
 
 
-def _bulk_result(what: str, answer: Answer) -> BulkResult:
-    """The report of a request of many. Raises ClientError."""
+def _bulk_result(what: str, response: Answer) -> BulkResult:
+    """Parses the report of a bulk request. Raises ClientError."""
     try:
-        report = json.loads(answer.body)
+        report = json.loads(response.body)
         errors = tuple((str(path), str(status)) for path, status in report["Errors"])
         result = BulkResult(int(report["Number Deleted"]), int(report["Number Not Found"]), errors)
         status = str(report["Response Status"])
     except (ValueError, KeyError, TypeError, RecursionError):
-        raise ClientError(f"{what}: an answer that cannot be read") from None
+        raise ClientError(f"{what}: the response cannot be parsed") from None
     if not errors and not status.startswith("2") and not (result.deleted or result.missing):
-        raise ClientError(f"{what}: answered {status}")
+        raise ClientError(f"{what}: status {status}")
     return result
 
 
-def _tags(answer: Answer) -> Mapping[str, str]:
-    found = _object(answer, "this cluster shows tags to S3 clients alone")
+def _tags(response: Answer) -> Mapping[str, str]:
+    found = _object(response, "this cluster offers tags only through the S3 API")
     return {str(key): str(value) for key, value in found.items()}
 
 
-def _object(answer: Answer, otherwise: str) -> Mapping[str, Any]:
-    """Raises ClientError for a cluster that has taken the question for one about a listing."""
+def _object(response: Answer, otherwise: str) -> Mapping[str, Any]:
+    """Returns the JSON object in a response. Raises ClientError if the cluster returned a listing instead."""
     try:
-        found = json.loads(answer.body)
+        found = json.loads(response.body)
     except (ValueError, RecursionError):
         found = None
     if not isinstance(found, dict):
@@ -223,14 +238,14 @@ def _object(answer: Answer, otherwise: str) -> Mapping[str, Any]:
 
 
 def _copy_report(what: str, body: bytes) -> Mapping[str, str]:
-    """Headers of the answer that a report stands for, names lower case. Raises ClientError."""
+    """Returns the headers in the report of a copy, with lower-case names. Raises ClientError."""
     try:
         report = {str(name).lower(): str(value) for name, value in json.loads(body).items()}
         status = int(report["response status"].split()[0])
     except (ValueError, KeyError, AttributeError, IndexError, RecursionError):
-        raise ClientError(f"{what}: a report of the copy that cannot be read") from None
+        raise ClientError(f"{what}: the report of the copy cannot be parsed") from None
     if not is_success(status):
-        raise Refused(f"{what}: answered {report['response status']}", status)
+        raise Refused(f"{what}: status {report['response status']}", status)
     return report
 
 
@@ -238,7 +253,7 @@ def _rows(body: bytes) -> list[Row]:
     try:
         return [_row(item) for item in json.loads(body)]
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
-        raise ClientError("a listing that cannot be read") from None
+        raise ClientError("the listing cannot be parsed") from None
 
 
 def _row(item: Any) -> Row:

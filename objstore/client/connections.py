@@ -1,4 +1,4 @@
-"""Connections to a cluster, kept between requests and lent to one thread at a time."""
+"""A pool of persistent connections to a cluster. Each connection is used by one thread at a time."""
 
 from __future__ import annotations
 
@@ -14,65 +14,70 @@ from objstore.client.errors import ClientError, Stopped
 from objstore.runtime.client_tls import client_context
 
 TIMEOUT_S = 60.0
-"""Of one wait for the peer, not of a request."""
+"""The timeout of each socket operation, not of a whole request."""
 _BLOCK_BYTES = 256 << 10
 
-# 90 items of metadata and what stands beside them is more than the 100 that http.client reads unless it is told.
-setattr(http.client, "_MAXHEADERS", 1000)  # noqa: B010 - it has no name that a type checker knows.
+# A response with 90 metadata items and the usual headers exceeds http.client's default limit of 100 headers.
+setattr(http.client, "_MAXHEADERS", 1000)  # noqa: B010 - the type checker does not know this attribute.
 
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """ca_file: certificates that are believed instead of the system's. is_insecure: all are."""
+    """The TLS trust settings.
+
+    ca_file: The certificates to trust instead of those of the system.
+    is_insecure: Accepts any certificate.
+    """
 
     ca_file: str = ""
     is_insecure: bool = False
 
     def context(self) -> ssl.SSLContext:
-        """Raises ClientError."""
+        """Returns a TLS context with these settings. Raises ClientError."""
         try:
             return client_context(self.ca_file or None, is_insecure=self.is_insecure)
         except OSError as error:
-            raise ClientError(f"{self.ca_file}: no certificates in PEM can be read from it ({error})") from None
+            raise ClientError(f"{self.ca_file}: cannot read PEM certificates from this file ({error})") from None
 
 
 class Connections:
-    """Fine for many threads. After abort() nothing is sent any more, and whoever waits is woken by an error."""
+    """A thread-safe connection pool. After abort(), nothing more is sent and every waiting thread gets an error."""
 
     def __init__(self, trust: Trust, timeout_s: float = TIMEOUT_S) -> None:
         self._trust = trust
         self._timeout_s = timeout_s
         self._lock = threading.Lock()
         self._idle: dict[tuple[str, str], list[http.client.HTTPConnection]] = {}
-        self._lent: dict[http.client.HTTPConnection, tuple[str, str]] = {}
+        self._in_use: dict[http.client.HTTPConnection, tuple[str, str]] = {}
         self._context: ssl.SSLContext | None = None
         self._is_aborted = False
 
     def take(self, url: str) -> http.client.HTTPConnection:
-        """A connection to a URL's host, for one exchange; it connects by itself. Hand it back by keep() or drop().
+        """Returns a connection to a URL's host for one exchange. It connects on first use.
 
-        Raises ClientError for a URL that is none."""
+        The caller must pass it to keep() or drop() afterwards. Raises ClientError for an invalid URL.
+        """
         key = _address(url)
         with self._lock:
             if self._is_aborted:
                 raise Stopped
             idle = self._idle.get(key)
-            connection = idle.pop() if idle else self._made(*key)
-            self._lent[connection] = key
+            connection = idle.pop() if idle else self._create(*key)
+            self._in_use[connection] = key
             return connection
 
     def keep(self, connection: http.client.HTTPConnection) -> None:
-        """The exchange is over, whole: another may have the connection."""
+        """Returns a connection to the pool after a complete exchange."""
         with self._lock:
-            self._idle.setdefault(self._lent.pop(connection), []).append(connection)
+            self._idle.setdefault(self._in_use.pop(connection), []).append(connection)
 
     def drop(self, connection: http.client.HTTPConnection) -> None:
-        """Whatever is still under way on it is cut off."""
+        """Closes a connection, which aborts any exchange in progress on it."""
         connection.close()
         with self._lock:
-            self._lent.pop(connection, None)
+            self._in_use.pop(connection, None)
 
-    def _made(self, scheme: str, address: str) -> http.client.HTTPConnection:
+    def _create(self, scheme: str, address: str) -> http.client.HTTPConnection:
         if scheme == "http":
             return http.client.HTTPConnection(address, timeout=self._timeout_s, blocksize=_BLOCK_BYTES)
         if self._context is None:
@@ -80,17 +85,17 @@ class Connections:
         return _TlsConnection(address, self._timeout_s, self._context)
 
     def abort(self) -> None:
-        """Cut all connections off. May be called from any thread."""
+        """Aborts all connections that are in use. May be called from any thread."""
         with self._lock:
             self._is_aborted = True
-            for connection in self._lent:
+            for connection in self._in_use:
                 sock: socket.socket | None = connection.sock
                 if sock is not None:
                     with suppress(OSError):
                         sock.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
-        """Called once no thread uses them any more."""
+        """Closes the idle connections. Call this when no thread uses the pool any more."""
         for connections in self._idle.values():
             for connection in connections:
                 connection.close()
@@ -98,7 +103,7 @@ class Connections:
 
 
 class _TlsConnection(http.client.HTTPConnection):
-    """Whatever comes of the handshake, close() closes the socket."""
+    """An HTTPS connection whose close() closes the socket even if the handshake has failed."""
 
     default_port = http.client.HTTPS_PORT
 
@@ -114,7 +119,7 @@ class _TlsConnection(http.client.HTTPConnection):
 
 
 def _address(url: str) -> tuple[str, str]:
-    """(scheme, host:port)."""
+    """Returns the scheme and the host:port of a URL."""
     try:
         parts = urlsplit(url)
         if parts.scheme in ("http", "https") and parts.hostname and (parts.port or 1):

@@ -1,4 +1,4 @@
-"""Bytes of a file on their way out: read where they stand, hashed, sent, counted."""
+"""Reads regions of local files in chunks, for hashing and for uploads with progress reports."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ AT_ONCE_BYTES = 1 << 20
 
 
 class FileChanged(ClientError):
-    """A file is not what it was when its copy began."""
+    """A file has changed since its copy began."""
 
 
 def pieces(descriptor: int, start: int, size_bytes: int) -> Iterator[bytes]:
-    """A run of a file's bytes. Raises FileChanged when the file has become shorter."""
+    """Yields a region of a file in chunks. Raises FileChanged if the file has become shorter."""
     position, end = start, start + size_bytes
     while position < end:
         piece = os.pread(descriptor, min(AT_ONCE_BYTES, end - position), position)
@@ -27,7 +27,7 @@ def pieces(descriptor: int, start: int, size_bytes: int) -> Iterator[bytes]:
 
 
 def md5_of(descriptor: int, start: int, size_bytes: int, check: Callable[[], None]) -> str:
-    """Of a run of a file's bytes, in hex digits. check() is called now and then and may raise."""
+    """Returns the hex MD5 of a region of a file. check() is called for each chunk, and may raise to cancel."""
     digest = hashlib.md5(usedforsecurity=False)
     for piece in pieces(descriptor, start, size_bytes):
         check()
@@ -36,8 +36,10 @@ def md5_of(descriptor: int, start: int, size_bytes: int, check: Callable[[], Non
 
 
 class FileRegion:
-    """A Body (client/exchange.py). counted(bytes): told of what went out; of what goes out again it is told less than
-    nothing first."""
+    """A region of a file as a ReplayableBody (client/exchange.py).
+
+    counted: Called with the size of each chunk that is sent. Before a retry, it is called with the negated total.
+    """
 
     def __init__(self, descriptor: int, start: int, size_bytes: int, counted: Callable[[int], None]) -> None:
         self._descriptor = descriptor

@@ -1,8 +1,8 @@
-"""What a copy is made of: sources and a destination become jobs, one for each file or object.
+"""The planning of a copy, which turns sources and a destination into one job for each file or object.
 
-A file or object goes to the destination, or below it when that is a directory (a container, a name with a slash at its
-end, a directory on disk). Of one directory the contents go below the destination, whether that is there or not, so that
-the same command again goes on where the last one ended; of several sources each keeps its name.
+A file or object is copied to the destination, or below it if the destination is a directory: a container, a name with a
+trailing slash, or a local directory. If the only source is a directory, its contents are copied below the destination
+whether or not that exists, so that repeating the command resumes the copy. With several sources, each keeps its name.
 """
 
 from __future__ import annotations
@@ -47,47 +47,51 @@ class Copying:
         self._server = ServerCopier(account, workers, always=options.always)
 
     def jobs(self, sources: Sequence[str], destination: str) -> Jobs:
-        """Raises ClientError, at once, for what can never be; what cannot be copied otherwise is a Done."""
+        """Returns the jobs of a copy.
+
+        Raises ClientError immediately for invalid arguments. An item that cannot be copied for another reason yields a
+        JobResult.
+        """
         try:
             to = parse(destination) if is_remote(destination) else None
             places = [parse(source) if is_remote(source) else None for source in sources]
         except ValueError as error:
             raise ClientError(str(error)) from None
         if to is not None and not to.container:
-            raise ClientError(f"{destination}: name a container to copy to")
+            raise ClientError(f"{destination}: the destination must include a container")
         if to is None and not all(places):
-            raise ClientError(f"neither side is in the cluster; write {SCHEME}container/object for what is there")
+            raise ClientError(f"neither side is in the cluster; write a remote location as {SCHEME}container/object")
         for source, place in zip(sources, places, strict=True):
             self._check(source, place, to)
         is_one = len(sources) == 1
         streams = [
-            self._of(source, place, to, destination, is_one) for source, place in zip(sources, places, strict=True)
+            self._jobs_of(source, place, to, destination, is_one) for source, place in zip(sources, places, strict=True)
         ]
         return (job for stream in streams for job in stream)
 
     def _check(self, source: str, place: Place | None, to: Place | None) -> None:
         is_tree = os.path.isdir(source) if place is None else place.is_directory
         if is_tree and not self._options.is_recursive:
-            raise ClientError(f"{source}: a directory; copy all of it with -r")
+            raise ClientError(f"{source}: is a directory; copy it with -r")
         if place is None and not os.path.exists(source):
             raise ClientError(f"{source}: no such file or directory")
         if place is not None and to is not None and self._options.is_recursive:
             if not place.container:
-                raise ClientError("an account is copied to a directory, or container by container")
+                raise ClientError("an account can be copied only to a local directory; copy each container separately")
             if place.container == to.container and to.below.startswith(place.below):
-                raise ClientError(f"{to} lies in {place}: the copy would copy itself")
+                raise ClientError(f"{to} is inside {place}: cannot copy a directory into itself")
 
-    def _of(self, source: str, place: Place | None, to: Place | None, destination: str, is_one: bool) -> Jobs:
+    def _jobs_of(self, source: str, place: Place | None, to: Place | None, destination: str, is_one: bool) -> Jobs:
         if place is None:
             assert to is not None
-            return self._up(source, to, is_one)
+            return self._uploads(source, to, is_one)
         if to is not None:
-            return self._across(place, to, is_one)
-        return self._down(place, destination, is_one)
+            return self._server_copies(place, to, is_one)
+        return self._downloads(place, destination, is_one)
 
-    # From this machine
+    # Uploads
 
-    def _up(self, source: str, to: Place, is_one: bool) -> Jobs:
+    def _uploads(self, source: str, to: Place, is_one: bool) -> Jobs:
         name = os.path.basename(os.path.abspath(source))
         if not os.path.isdir(source):
             found = file_at(source, name)
@@ -95,7 +99,7 @@ class Copying:
                 yield _left_out(found)
             else:
                 place = to.child(name) if to.is_directory or not is_one else to
-                yield Job(source, str(place), found.size_bytes, partial(self._put_alone, found, place))
+                yield Job(source, str(place), found.size_bytes, partial(self._upload_one, found, place))
             return
         base = to if is_one else to.child(name)
         rows = self._account.objects(base.container, base.below, is_unseen_empty=True)
@@ -106,30 +110,30 @@ class Copying:
                 yield _left_out(item)
                 continue
             place = base.child(item.relative)
-            there = facts_of_row(row) if row is not None else None
-            yield Job(item.path, str(place), item.size_bytes, partial(self._uploader.upload, item, place, there))
+            existing = facts_of_row(row) if row is not None else None
+            yield Job(item.path, str(place), item.size_bytes, partial(self._uploader.upload, item, place, existing))
 
-    def _put_alone(self, file: LocalFile, place: Place) -> Done:
+    def _upload_one(self, file: LocalFile, place: Place) -> Done:
         try:
-            there = look(self._account, place)
+            existing = look(self._account, place)
         except Refused as error:
             if error.status != HTTPStatus.FORBIDDEN:
                 raise
-            there = None  # What may only be written to is not compared.
-        return self._uploader.upload(file, place, there)
+            existing = None  # In a write-only container, there is nothing to compare with.
+        return self._uploader.upload(file, place, existing)
 
-    # To this machine
+    # Downloads
 
-    def _down(self, place: Place, destination: str, is_one: bool) -> Jobs:
+    def _downloads(self, place: Place, destination: str, is_one: bool) -> Jobs:
         if not place.container:
             for row in self._account.containers():
-                yield from self._tree_down(Place(row.name), Landing(destination), f"{row.name}/")
+                yield from self._tree_downloads(Place(row.name), Landing(destination), f"{row.name}/")
             return
         is_inside = not is_one or destination.endswith("/") or os.path.isdir(destination)
         if self._options.is_recursive:
             above = "" if is_one else f"{_last_part(place)}/"
             is_any = False
-            for job in self._tree_down(place, Landing(destination), above):
+            for job in self._tree_downloads(place, Landing(destination), above):
                 is_any = True
                 yield job
             if is_any or place.is_directory:
@@ -143,13 +147,16 @@ class Copying:
         except NoFileName as error:
             yield Done(Kind.FAILED, str(place), destination, 0, str(error))
             return
-        yield Job(str(place), landing.shown(parts), 0, partial(self._get_alone, place, landing, parts))
+        yield Job(str(place), landing.shown(parts), 0, partial(self._download_one, place, landing, parts))
 
-    def _get_alone(self, place: Place, landing: Landing, parts: Sequence[str]) -> Done:
+    def _download_one(self, place: Place, landing: Landing, parts: Sequence[str]) -> Done:
         return self._downloader.download(place, None, landing, parts)
 
-    def _tree_down(self, base: Place, landing: Landing, above: str) -> Jobs:
-        """above: what stands in front of the path of each file below the landing."""
+    def _tree_downloads(self, base: Place, landing: Landing, above: str) -> Jobs:
+        """Yields a download for each object below `base`.
+
+        `above` is the prefix of each path in the download directory.
+        """
         for row in self._account.objects(base.container, base.below):
             place = Place(base.container, row.name)
             try:
@@ -163,14 +170,16 @@ class Copying:
                 yield Job(str(place), landing.shown(parts), 0, partial(_make_directory, place, landing, parts))
                 continue
             if is_directory:
-                yield Done(Kind.FAILED, str(place), "", row.size_bytes, "a directory by its name, with content")
+                yield Done(
+                    Kind.FAILED, str(place), "", row.size_bytes, "the object is marked as a directory but is not empty"
+                )
                 continue
             do = partial(self._downloader.download, place, facts_of_row(row), landing, parts)
             yield Job(str(place), landing.shown(parts), row.size_bytes, do)
 
-    # Within the cluster
+    # Server-side copies
 
-    def _across(self, source: Place, to: Place, is_one: bool) -> Jobs:
+    def _server_copies(self, source: Place, to: Place, is_one: bool) -> Jobs:
         name = _last_part(source)
         if self._options.is_recursive:
             base = to if is_one else to.child(name)
@@ -181,17 +190,17 @@ class Copying:
             pairs = joined(rows, others, lambda row: row.name[cut:], lambda row: row.name[other_cut:])
             for row, other in pairs:
                 is_any = True
-                yield self._across_row(Place(source.container, row.name), base.child(row.name[cut:]), row, other)
+                yield self._server_copy_job(Place(source.container, row.name), base.child(row.name[cut:]), row, other)
             if is_any or source.is_directory:
                 return
         place = to.child(name) if to.is_directory or not is_one else to
-        yield Job(str(source), str(place), 0, partial(self._copy_alone, source, place))
+        yield Job(str(source), str(place), 0, partial(self._copy_one, source, place))
 
-    def _across_row(self, source: Place, to: Place, row: Row, other: Row | None) -> Job:
-        there: Facts | None = facts_of_row(other) if other is not None else None
-        return Job(str(source), str(to), row.size_bytes, partial(self._server.copy, source, to, there))
+    def _server_copy_job(self, source: Place, to: Place, row: Row, other: Row | None) -> Job:
+        existing: Facts | None = facts_of_row(other) if other is not None else None
+        return Job(str(source), str(to), row.size_bytes, partial(self._server.copy, source, to, existing))
 
-    def _copy_alone(self, source: Place, to: Place) -> Done:
+    def _copy_one(self, source: Place, to: Place) -> Done:
         return self._server.copy(source, to, look(self._account, to))
 
 

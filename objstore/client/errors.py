@@ -1,14 +1,14 @@
-"""What goes wrong for a client: every error is one line for whoever gave the command."""
+"""The errors of the client. Each message is one line, written for the user who ran the command."""
 
 from __future__ import annotations
 
 
 class ClientError(Exception):
-    """The text says what was asked, and what came of it."""
+    """A failed operation. The message states what was requested and what happened."""
 
 
 class Refused(ClientError):
-    """The cluster answered, and would answer the same again."""
+    """The cluster responded with an error status."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
@@ -16,7 +16,7 @@ class Refused(ClientError):
 
 
 class Stopped(ClientError):
-    """The command was interrupted: nothing more is begun, what is under way is cut off."""
+    """The command was interrupted. No new work starts, and requests in flight are aborted."""
 
     def __init__(self) -> None:
         super().__init__("interrupted")

@@ -1,6 +1,4 @@
-"""One request and its answer, on a connection of the pool: what is sent, how the answer is read. Nothing is asked again
-here (client/session.py does).
-"""
+"""One request and its response on a pooled connection. Retries are left to client/session.py."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ _REASON_CHARACTERS = 200
 
 
 class Body(Protocol):
-    """A request body, which can be read again from the start."""
+    """A request body that can be read again from the start."""
 
     @property
     def size(self) -> int: ...
@@ -30,7 +28,7 @@ class Body(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Bytes:
-    """A Body."""
+    """A ReplayableBody that is held in memory."""
 
     data: bytes = b""
 
@@ -43,12 +41,15 @@ class Bytes:
 
 
 class Reading:
-    """An answer; its body is in `body` (whole) or read bit by bit. size: of the body, None when it was not said."""
+    """A response whose body is either loaded into `body` or read in chunks.
+
+    size: The length of the body, or None if the response does not state it.
+    """
 
     def __init__(
         self, connection: http.client.HTTPConnection, connections: Connections, *, is_last: bool = False
     ) -> None:
-        """Waits for the head. is_last: of the connection. Raises OSError, HTTPException."""
+        """Waits for the response head. is_last prevents reuse of the connection. Raises OSError or HTTPException."""
         self._connection = connection
         self._connections = connections
         self._response = connection.getresponse()
@@ -60,14 +61,14 @@ class Reading:
         self._is_last = is_last or self._response.will_close
 
     def load(self) -> None:
-        """Read the body whole. Raises OSError, HTTPException."""
+        """Reads the whole body. Raises OSError or HTTPException."""
         try:
             self.body = self._response.read()
         finally:
             self.close()
 
     def pieces(self, at_once_bytes: int) -> Iterator[bytes]:
-        """Raises OSError, HTTPException; a body that is shorter than said just ends."""
+        """Yields the body in chunks. A truncated body ends without an error. Raises OSError or HTTPException."""
         left = self.size
         while piece := self._response.read(at_once_bytes):
             left = None if left is None else left - len(piece)
@@ -75,7 +76,7 @@ class Reading:
         self._is_last |= bool(left)
 
     def close(self) -> None:
-        """The connection is kept when the body was read to its end."""
+        """Returns the connection to the pool if the body was read to its end, and closes it otherwise."""
         is_whole = self._response.isclosed() and not self._is_last
         self._response.close()
         if is_whole:
@@ -85,14 +86,17 @@ class Reading:
 
 
 def exchange(connections: Connections, question: Question, body: Body | None = None) -> Reading:
-    """The answer's head. Raises OSError, HTTPException, ClientError."""
+    """Sends a request and returns the response once its head has arrived.
+
+    Raises OSError, HTTPException or ClientError.
+    """
     connection = connections.take(question.url)
     is_cut = False
     try:
         try:
             _send(connection, question, body)
         except (BrokenPipeError, ConnectionResetError):
-            # Who refuses a body before it has come says why, and closes: that answer may be there.
+            # A server that rejects a body early sends its response and closes. That response may still be readable.
             if body is None or connection.sock is None:
                 raise
             is_cut = True
@@ -100,20 +104,22 @@ def exchange(connections: Connections, question: Question, body: Body | None = N
     except BaseException as error:
         connections.drop(connection)
         if isinstance(error, ValueError) and not isinstance(error, OSError):
-            # Of http.client, whose text would show the value: it may be a key. (A bad certificate is both.)
-            raise ClientError(f"{question.method}: a header or address holds what no request can have") from None
+            # http.client's message would show the value, which may be a secret. (A certificate error has both types.)
+            raise ClientError(
+                f"{question.method}: a header or the URL contains characters that are not allowed in a request"
+            ) from None
         raise
 
 
-def _send(connection: http.client.HTTPConnection, question: Question, body: Body | None) -> None:
-    parts = urlsplit(question.url)
+def _send(connection: http.client.HTTPConnection, request: Question, body: Body | None) -> None:
+    parts = urlsplit(request.url)
     connection.putrequest(
-        question.method, (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), skip_accept_encoding=True
+        request.method, (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), skip_accept_encoding=True
     )
-    sent = {"User-Agent": AGENT, **question.headers}
+    sent = {"User-Agent": AGENT, **request.headers}
     if body is not None:
         sent["Content-Length"] = str(body.size)
-    elif question.method in ("PUT", "POST", "COPY"):
+    elif request.method in ("PUT", "POST", "COPY"):
         sent["Content-Length"] = "0"
     for name, value in sent.items():
         connection.putheader(name, value.encode("utf-8", "surrogateescape"))
@@ -130,7 +136,7 @@ def _headers(response: http.client.HTTPResponse) -> dict[str, str]:
 
 
 class _Text(HTMLParser):
-    """The text of a short page, without its tags; what it says twice (as a title, as a heading) once."""
+    """A parser that collects the text of a short HTML page, without its tags."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -141,7 +147,10 @@ class _Text(HTMLParser):
 
 
 def reason(reading: Reading) -> str:
-    """The explanation in the body of a refusal as one line; '' where there is none."""
+    """Returns the explanation in the body of an error response as one line, or '' if there is none.
+
+    Text that an HTML page repeats, such as its title and heading, appears once.
+    """
     text = reading.body[: 4 * _REASON_CHARACTERS].decode("utf-8", "replace")
     if reading.headers.get("content-type", "").startswith("text/html"):
         parser = _Text()

@@ -1,4 +1,4 @@
-"""What is known of an object before it is read or replaced."""
+"""The information about a remote object that a transfer needs before it reads or replaces the object."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from objstore.client.large import Piece, read_manifest
 from objstore.client.place import Place
 
 MTIME = "X-Object-Meta-Mtime"
-"""Seconds with a fraction, of the file an object was copied from; python-swiftclient and rclone have the same name."""
+"""The source file's modification time, in fractional seconds. python-swiftclient and rclone use the same header."""
 _MANIFEST = {"multipart-manifest": "get"}
 _MD5 = re.compile("[0-9a-f]{32}")
 _SECONDS = re.compile(r"-?[0-9]{1,10}(\.[0-9]{1,12})?", re.ASCII)
@@ -26,10 +26,13 @@ _VERSIONS = ("x-versions-enabled", "x-versions-location", "x-history-location")
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """etag: without quotes; of a manifest, the MD5 of its segments' ETags; '' where there is none.
+    """The size, ETag and kind of a remote object.
 
-    is_joined: a dynamic large object, whose parts nobody has written down. is_sure: told by the object itself, and not
-    by a listing, where links and large objects look like others."""
+    etag: The ETag without quotes, or '' if there is none. For a manifest it is the MD5 of the segments' ETags.
+    is_joined: The object is a dynamic large object, which has no list of its segments.
+    is_sure: The values come from the object itself. In a listing, symlinks and large objects may look like plain
+    objects.
+    """
 
     size_bytes: int
     etag: str
@@ -40,7 +43,7 @@ class Facts:
 
     @property
     def md5(self) -> str:
-        """The MD5 of the content; '' where it is not known."""
+        """The MD5 of the content, or '' if it is unknown."""
         is_plain = not self.is_manifest and not self.is_joined
         return self.etag if is_plain and _MD5.fullmatch(self.etag) else ""
 
@@ -50,7 +53,7 @@ def facts_of_row(row: Row) -> Facts:
 
 
 def facts_of_answer(headers: Mapping[str, str], size_bytes: int | None = None) -> Facts:
-    """The facts in the headers of an answer to HEAD or GET."""
+    """Returns the information in the headers of a response to HEAD or GET."""
     length = headers.get("content-length", "")
     return Facts(
         size_bytes if size_bytes is not None else int(length) if length.isdigit() else 0,
@@ -63,24 +66,26 @@ def facts_of_answer(headers: Mapping[str, str], size_bytes: int | None = None) -
 
 
 def look(account: Account, place: Place) -> Facts | None:
-    """The facts of an object; None when it does not exist. Raises ClientError."""
+    """Returns the information about an object, or None if it does not exist. Raises ClientError."""
     headers = account.head(place.path)
     return facts_of_answer(headers) if headers is not None else None
 
 
 def pieces_of(account: Account, place: Place) -> list[Piece]:
-    """The segments of a static large object. Raises ClientError."""
+    """Returns the segments of a static large object. Raises ClientError."""
     return read_manifest(account.get(place.path, _MANIFEST).body)
 
 
 def own_headers(headers: Mapping[str, str]) -> dict[str, str]:
-    """Of an answer about an object, what its owner has said of it: a copy, or a POST, that does not say it again loses
-    it. headers: lower-case names."""
+    """Returns the headers of an object that its owner has set. `headers` must have lower-case names.
+
+    A copy or a POST loses these headers unless it sends them again.
+    """
     return {name: value for name, value in headers.items() if name in _OWN or name.startswith(_META)}
 
 
 def keeps_versions(container: Mapping[str, str]) -> bool:
-    """Whether what is replaced or deleted in a container may still be read. container: its headers."""
+    """Returns whether the container with these headers keeps objects readable after they are replaced or deleted."""
     return any(container.get(name, "").lower() not in ("", "false") for name in _VERSIONS)
 
 
@@ -89,6 +94,6 @@ def mtime_text(mtime_ns: int) -> str:
 
 
 def mtime_ns_of(headers: Mapping[str, str]) -> int | None:
-    """When the file was changed that an object was copied from; None where nobody said."""
+    """Returns the modification time of the file that an object was copied from, or None if it is not recorded."""
     text = headers.get(MTIME.lower(), "")
     return int(Decimal(text) * 1_000_000_000) if _SECONDS.fullmatch(text) else None

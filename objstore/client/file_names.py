@@ -1,8 +1,7 @@
-"""Names of objects and paths of files, one from the other. Pure.
+"""Conversion between object names and file paths. Pure.
 
-An object's name is any text; a path is parts that a directory can hold. What has no part of its own on disk (an empty
-one, `.`, `..`, one that is too long) is refused and never mended: two objects must not become one file, and none may
-come to lie outside of where the copy goes.
+An object name can be any text, but a path component cannot be empty, `.`, `..` or too long. Such names are rejected and
+never adjusted, because two objects must not map to one file, and no file may end up outside the destination.
 """
 
 from __future__ import annotations
@@ -11,28 +10,28 @@ PART_BYTES_MAX = 255
 
 
 class NoFileName(ValueError):
-    """The text says why a name of an object is none of a file, or the other way round."""
+    """An object name is not valid as a file name, or the reverse. The message gives the reason."""
 
 
 def parts_of(name: str) -> tuple[str, ...]:
-    """The parts of the path of an object's file, below where the copy goes. Raises NoFileName."""
+    """Returns the path components of an object's file, relative to the destination. Raises InvalidFileName."""
     parts = tuple(name.split("/"))
     for part in parts:
         if part in ("", ".", ".."):
-            raise NoFileName(f"{part!r} in the name can be no file or directory")
+            raise NoFileName(f"the name contains {part!r}, which is not a valid file or directory name")
         if "\0" in part:
-            raise NoFileName("a NUL in the name can be in no file's name")
+            raise NoFileName("the name contains a NUL, which is not allowed in a file name")
         try:
             size = len(part.encode("utf-8"))
         except UnicodeEncodeError:
             raise NoFileName("the name is not UTF-8") from None
         if size > PART_BYTES_MAX:
-            raise NoFileName(f"a part of the name is {size} bytes long; a file's name has at most {PART_BYTES_MAX}")
+            raise NoFileName(f"a part of the name is {size} bytes long; the limit for a file name is {PART_BYTES_MAX}")
     return parts
 
 
 def name_of(relative: str) -> str:
-    """The object's name of a file, of its path below where the copy comes from. Raises NoFileName."""
+    """Returns the object name for a file's path relative to the source. Raises InvalidFileName."""
     try:
         relative.encode("utf-8")
     except UnicodeEncodeError:

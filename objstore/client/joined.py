@@ -1,4 +1,4 @@
-"""Two sorted streams side by side, for comparing a tree with a listing of any length in no memory. Pure."""
+"""A merge join of two sorted streams, which compares a tree with a listing of any length in constant memory. Pure."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ R = TypeVar("R")
 def joined(
     left: Iterable[L], right: Iterable[R], left_name: Callable[[L], str], right_name: Callable[[R], str]
 ) -> Iterator[tuple[L, R | None]]:
-    """Every item of left, and the one of right that has the same name. Both sorted by name, in order of code points,
-    which is the order of UTF-8 and of listings; what is not in order only finds nobody."""
+    """Yields every item of `left` with the item of `right` that has the same name, or with None.
+
+    Both must be sorted by name in code point order, which is the order of UTF-8 and of listings. An item that is out of
+    order merely finds no match.
+    """
     others = iter(right)
     other = next(others, None)
     for item in left:

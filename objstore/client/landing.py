@@ -1,8 +1,8 @@
-"""Where downloads land: files below one directory, and nowhere else.
+"""The destination of downloads, which confines all files to one directory.
 
-Every directory on the way is opened by its name in the one above, links not followed, so that neither a name nor a
-link that lies there leads out. Until it is whole, a file has a name of its own, .objstore-<name>-<etag>.part, so
-that a download that was cut off goes on, and one of another version does not take its bytes.
+Each directory on a path is opened relative to its parent, without following links, so neither an object name nor an
+existing link can lead outside. An incomplete file is named .objstore-<name>-<etag>.part. An interrupted download can
+therefore resume, and a download of another version does not reuse its data.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 class Part:
-    """A file that is being written. It stays when its block ends, unless commit() or discard() is called."""
+    """A file that is being downloaded. It stays after its `with` block unless commit() or discard() is called."""
 
     def __init__(self, directory: int, name: str, descriptor: int, final: str) -> None:
         self._directory = directory
@@ -43,12 +43,14 @@ class Part:
             view, position = view[written:], position + written
 
     def restart(self) -> None:
-        """Forget what is in it."""
+        """Discards the content."""
         os.ftruncate(self.descriptor, 0)
 
     def commit(self, size_bytes: int, mtime_ns: int | None) -> None:
-        """Give it its name, durable before: what had that name is replaced whole or not at all. What stands behind
-        size_bytes was left by somebody else."""
+        """Syncs the file and renames it, which atomically replaces any file with the final name.
+
+        Data beyond size_bytes is not from this download, and is cut off.
+        """
         os.ftruncate(self.descriptor, size_bytes)
         if mtime_ns is not None:
             os.utime(self.descriptor, ns=(mtime_ns, mtime_ns))
@@ -60,7 +62,7 @@ class Part:
 
 
 class Landing:
-    """root: made when it is missing, with the directories above it."""
+    """The directory `root`, which is created with its parents if it is missing."""
 
     def __init__(self, root: str) -> None:
         self._root = root
@@ -70,7 +72,7 @@ class Landing:
 
     @contextmanager
     def existing(self, parts: Sequence[str]) -> Iterator[int | None]:
-        """A descriptor for reading the file that is there; None when there is none, or something else."""
+        """Yields a descriptor for reading the existing file, or None if there is no regular file at the path."""
         try:
             with self._directory(parts[:-1], makes=False) as directory:
                 descriptor = os.open(
@@ -85,13 +87,13 @@ class Landing:
             os.close(descriptor)
 
     def make_directory(self, parts: Sequence[str]) -> None:
-        """Raises OSError."""
+        """Creates a directory and its parents. Raises OSError."""
         with self._directory(parts, makes=True):
             pass
 
     @contextmanager
     def part(self, parts: Sequence[str], etag: str) -> Iterator[Part]:
-        """Raises ClientError when another process has it, OSError."""
+        """Opens and locks the partial file of a download. Raises ClientError if it is in use, or OSError."""
         digest = hashlib.sha256("/".join(parts[-1:]).encode()).hexdigest()[:16]
         name = f".objstore-{digest}-{_plain(etag)}.part"
         with self._directory(parts[:-1], makes=True) as directory:
@@ -102,9 +104,9 @@ class Landing:
                 try:
                     fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 except BlockingIOError:
-                    raise ClientError(f"{self.shown(parts)}: another copy to it is under way") from None
+                    raise ClientError(f"{self.shown(parts)}: another download to this file is in progress") from None
                 if not _is_named(descriptor, name, directory):
-                    raise ClientError(f"{self.shown(parts)}: another copy to it has just ended; do it again")
+                    raise ClientError(f"{self.shown(parts)}: another download to this file has just ended; try again")
                 yield Part(directory, name, descriptor, parts[-1])
             finally:
                 os.close(descriptor)
@@ -113,7 +115,7 @@ class Landing:
     def _directory(self, parts: Sequence[str], *, makes: bool) -> Iterator[int]:
         if makes:
             os.makedirs(self._root, exist_ok=True)
-        # The root itself may be a link: whoever gave the command has named it.
+        # The root itself may be a link, because the user has named it explicitly.
         descriptor = os.open(self._root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             for index, part in enumerate(parts):
@@ -135,31 +137,31 @@ def _opened(directory: int, name: str, makes: bool, shown: str) -> int:
         return os.open(name, _DIRECTORY, dir_fd=directory)
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENOTDIR):
-            raise OSError(error.errno, "a link or a file stands where a directory is needed", shown) from None
+            raise OSError(error.errno, "expected a directory but found a link or a file", shown) from None
         raise
 
 
 def _check_free(directory: int, name: str, shown: str) -> None:
-    """Whether a file can be renamed to this name. Raises OSError."""
+    """Raises OSError if a file cannot be renamed to this name."""
     try:
-        facts = os.stat(name, dir_fd=directory, follow_symlinks=False)
+        status = os.stat(name, dir_fd=directory, follow_symlinks=False)
     except FileNotFoundError:
         return
-    if stat.S_ISDIR(facts.st_mode):
-        raise OSError(errno.EISDIR, "a directory stands where the file is to go", shown)
+    if stat.S_ISDIR(status.st_mode):
+        raise OSError(errno.EISDIR, "the destination is a directory", shown)
 
 
 def _is_named(descriptor: int, name: str, directory: int) -> bool:
-    """Whether a file that was opened has its name still: another copy may have finished between open and lock."""
+    """Returns whether an open file still has its name. Another copy may have finished between open and lock."""
     try:
-        facts = os.stat(name, dir_fd=directory, follow_symlinks=False)
+        status = os.stat(name, dir_fd=directory, follow_symlinks=False)
     except FileNotFoundError:
         return False
-    here = os.fstat(descriptor)
-    return (facts.st_dev, facts.st_ino) == (here.st_dev, here.st_ino)
+    opened = os.fstat(descriptor)
+    return (status.st_dev, status.st_ino) == (opened.st_dev, opened.st_ino)
 
 
 def _plain(etag: str) -> str:
-    """An ETag as part of a file's name, whatever the cluster makes it of."""
+    """Returns an ETag in a form that is safe in a file name, whatever characters the cluster uses."""
     is_plain = etag.isascii() and etag.isalnum() and len(etag) <= 64
     return etag if is_plain else hashlib.sha256(etag.encode("utf-8", "surrogateescape")).hexdigest()[:32]

@@ -1,9 +1,9 @@
-"""Large objects: how a file is cut into segments, what these are called, and what a manifest says. Pure.
+"""Static large objects: the split of a file into segments, the names of the segments, and manifests. Pure.
 
     <container>_segments/<object>/objstore/<mtime ns>-<size>-<segment size>/<number>
 
-so that an interrupted upload of the same file finds what it has put already, and one of a changed file does not.
-See doc/formats/objects.md. Source: Swift API guide, "Static large objects".
+With these names, a resumed upload of the same file finds its earlier segments, and an upload of a changed file does
+not. See doc/formats/objects.md. Source: Swift API guide, "Static large objects".
 """
 
 from __future__ import annotations
@@ -21,16 +21,20 @@ from objstore.client.place import Place
 MARK = "/objstore/"
 NAME_CHARACTERS_MAX = 1024
 _TAIL_CHARACTERS = 96
-"""Of what stands behind an object's name in those of its segments, at most."""
+"""The maximum number of characters that follow the object's name in the name of a segment."""
 SEGMENT_BYTES = 128 << 20
 SEGMENTS_MAX = 1000
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """start: in the large object. etag: MD5 of these very bytes; '' where the manifest does not say it.
+    """One segment of a large object.
 
-    path: of the segment; '' for data that stands in the manifest itself. is_manifest: the segment is one itself."""
+    start: Its offset in the large object.
+    etag: The MD5 of exactly these bytes, or '' if the manifest does not give it.
+    path: The path of the segment, or '' for data that is inline in the manifest.
+    is_manifest: The segment is itself a manifest.
+    """
 
     start: int
     size_bytes: int
@@ -42,7 +46,7 @@ class Piece:
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """How a file is cut into segments. prefix: of the segments' names."""
+    """The split of a file into segments, whose names start with `prefix`."""
 
     prefix: str
     size_bytes: int
@@ -60,38 +64,46 @@ class Cut:
 
 
 def cut(place: Place, size_bytes: int, version: str, segment_bytes: int, segments_max: int, segment_max: int) -> Cut:
-    """version: text that another content of the file would not have. segments_max: of a manifest; segment_max: bytes
-    of a segment; segment_bytes: wished for. Raises ClientError for a file that is too large."""
+    """Plans the segments of a file. Raises ClientError if the file is too large.
+
+    version: A text that changes whenever the file's content changes.
+    segment_bytes: The preferred size of a segment.
+    segments_max: The maximum number of segments in a manifest.
+    segment_max: The maximum size of a segment in bytes.
+    """
     least = -(-size_bytes // segments_max)
     if least > segment_max:
-        raise ClientError(f"{size_bytes} bytes are more than the cluster takes: {segments_max} times {segment_max}")
+        raise ClientError(
+            f"{size_bytes} bytes exceeds the cluster's limit of {segments_max} segments of {segment_max} bytes"
+        )
     chosen = min(max(segment_bytes, least), segment_max)
     return Cut(f"{segments_prefix(place.name)}{version}-{size_bytes}-{chosen}/", size_bytes, chosen)
 
 
 def segments_prefix(name: str) -> str:
-    """What the names of all segments begin with that this client puts for an object."""
+    """Returns the prefix of all segments that this client creates for an object."""
     if len(name) + _TAIL_CHARACTERS > NAME_CHARACTERS_MAX:
         name = hashlib.sha256(name.encode("utf-8", "surrogateescape")).hexdigest()
     return name + MARK
 
 
 def manifest_body(pieces: Sequence[Piece]) -> bytes:
-    """The body of a PUT with ?multipart-manifest=put."""
+    """Returns the body of a PUT with ?multipart-manifest=put."""
     return json.dumps(
         [{"path": piece.path, "etag": piece.etag, "size_bytes": piece.size_bytes} for piece in pieces]
     ).encode()
 
 
 def manifest_etag(pieces: Sequence[Piece]) -> str:
-    """The ETag of the large object, of segments that are used whole."""
+    """Returns the ETag of a large object whose segments are all used in full."""
     return hashlib.md5("".join(piece.etag for piece in pieces).encode(), usedforsecurity=False).hexdigest()
 
 
 def read_manifest(body: bytes) -> list[Piece]:
-    """What ?multipart-manifest=get answers. Raises ClientError.
+    """Parses the response to ?multipart-manifest=get. Raises ClientError.
 
-    entry: of the same piece, for putting a manifest of it."""
+    The `entry` of each result describes the same segment in the form that the PUT of a manifest takes.
+    """
     found: list[Piece] = []
     start = 0
     try:
@@ -100,7 +112,7 @@ def read_manifest(body: bytes) -> list[Piece]:
             start += piece.size_bytes
             found.append(piece)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise ClientError("a manifest that cannot be read") from None
+        raise ClientError("the manifest cannot be parsed") from None
     return found
 
 
@@ -117,12 +129,12 @@ def _piece(stored: Any, start: int) -> Piece:
     if "range" in stored:
         entry["range"] = str(stored["range"])
         return Piece(start, _range_size(entry["range"], size), "", path, entry, is_manifest)
-    # Of a manifest within the manifest it is the MD5 of other sums; what it reads as cannot be compared.
+    # The ETag of a nested manifest is an MD5 of other ETags, so it cannot verify the content.
     return Piece(start, size, "" if is_manifest else etag, path, entry, is_manifest)
 
 
 def _range_size(text: str, size: int) -> int:
-    """The size of the range first-last, first- or -count of something of `size` bytes."""
+    """Returns the length of the range first-last, first- or -count within `size` bytes."""
     first, dash, last = text.partition("-")
     if not dash:
         raise ValueError(text)

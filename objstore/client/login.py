@@ -1,8 +1,10 @@
-"""Who one is, and how that becomes a storage URL and a token: questions and answers, without the network.
+"""Authentication methods, which turn credentials into a storage URL and a token.
 
-PasswordV1     GET <auth URL>, X-Auth-User, X-Auth-Key            Swift API guide, "Authenticate": TempAuth
-KeystoneV3     POST <auth URL>/auth/tokens, scoped to a project   Keystone API v3, "Password authentication"
-Given          both are known
+This module builds the requests and parses the responses, but does no I/O.
+
+    PasswordV1      GET <auth URL>, X-Auth-User, X-Auth-Key            Swift API guide, "Authenticate": TempAuth
+    KeystoneV3      POST <auth URL>/auth/tokens, scoped to a project   Keystone API v3, "Password authentication"
+    ExistingToken   the URL and the token are already known
 """
 
 from __future__ import annotations
@@ -18,7 +20,11 @@ from objstore.http.status import is_success
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """headers: names lower case, values text. attempts: how often the request was made."""
+    """A complete response.
+
+    headers: The header values as text, by lower-case name.
+    attempts: The number of times that the request was sent.
+    """
 
     status: int
     headers: Mapping[str, str]
@@ -36,7 +42,7 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    """url: of the account, without a slash at its end."""
+    """The URL of an account, without a trailing slash, and the token for it."""
 
     url: str
     token: str
@@ -45,11 +51,11 @@ class Storage:
 class Login(Protocol):
     @property
     def question(self) -> Question | None:
-        """The request that logs in; None where nothing has to be asked."""
+        """The login request, or None if no request is needed."""
         ...
 
     def storage(self, answer: Answer) -> Storage:
-        """Raises ClientError."""
+        """Returns the endpoint from the response to the login request. Raises ClientError."""
         ...
 
 
@@ -66,13 +72,17 @@ class PasswordV1:
     def storage(self, answer: Answer) -> Storage:
         url, token = answer.headers.get("x-storage-url", ""), answer.headers.get("x-auth-token", "")
         if not is_success(answer.status) or not url or not token:
-            raise _not_let_in(self.url, self.user, answer.status)
+            raise _login_failed(self.url, self.user, answer.status)
         return Storage(url.rstrip("/"), token)
 
 
 @dataclass(frozen=True, slots=True)
 class KeystoneV3:
-    """Domains and the project: by name, or by id where that is known. region: '' for the first."""
+    """Password authentication with Keystone v3.
+
+    project, user_domain: Identified by name, or by id if that is known.
+    region: The region of the endpoint, or '' for the first one.
+    """
 
     url: str
     user: str
@@ -93,21 +103,21 @@ class KeystoneV3:
     def storage(self, answer: Answer) -> Storage:
         token = answer.headers.get("x-subject-token", "")
         if not is_success(answer.status) or not token:
-            raise _not_let_in(self.url, self.user, answer.status)
+            raise _login_failed(self.url, self.user, answer.status)
         try:
             url = self._endpoint(json.loads(answer.body)["token"]["catalog"])
         except (ValueError, KeyError, TypeError, RecursionError):
-            raise ClientError(f"{self.url}: the answer to the login has no catalog that can be read") from None
+            raise ClientError(f"{self.url}: the login response has no valid service catalog") from None
         if not url:
             where = f" in region {self.region}" if self.region else ""
-            raise ClientError(f"{self.url}: the catalog has no public endpoint of an object-store{where}")
+            raise ClientError(f"{self.url}: the service catalog has no public object-store endpoint{where}")
         return Storage(url.rstrip("/"), token)
 
     def _endpoint(self, catalog: Any) -> str:
         for service in catalog:
             for endpoint in service["endpoints"] if service.get("type") == "object-store" else ():
-                here = endpoint.get("region_id") or endpoint.get("region") or ""
-                if endpoint.get("interface") == "public" and self.region in ("", here):
+                region = endpoint.get("region_id") or endpoint.get("region") or ""
+                if endpoint.get("interface") == "public" and self.region in ("", region):
                     return str(endpoint["url"])
         return ""
 
@@ -125,5 +135,5 @@ class Given:
         return Storage(self.url.rstrip("/"), self.token)
 
 
-def _not_let_in(url: str, user: str, status: int) -> ClientError:
-    return ClientError(f"{url}: user {user} is not let in (answered {status})")
+def _login_failed(url: str, user: str, status: int) -> ClientError:
+    return ClientError(f"{url}: login failed for user {user} (status {status})")

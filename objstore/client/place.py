@@ -1,7 +1,7 @@
-"""How a place is written on a command line: objstore:container/object, or a path on this machine. Pure.
+"""Locations on the command line: objstore:container/object, or a local path. Pure.
 
-The first slash ends the container's name; what follows is the object's name as it stands, with its own slashes, dots
-and blanks. `objstore:` alone is the account. Decision: doc/decisions/0015.
+The first slash ends the container name. The rest is the literal object name, including any slashes, dots and spaces.
+`objstore:` alone is the account. See decision 15 in doc/decisions/.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _SEGMENTS = "_segments"
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """container '' is the account; name '' the container."""
+    """An account, container or object. An empty `container` means the account, and an empty `name` the container."""
 
     container: str = ""
     name: str = ""
@@ -25,27 +25,27 @@ class Place:
 
     @property
     def path(self) -> str:
-        """/container[/name], '' for the account."""
+        """The path /container[/name], or '' for the account."""
         if not self.container:
             return ""
         return f"/{self.container}/{self.name}" if self.name else f"/{self.container}"
 
     @property
     def is_directory(self) -> bool:
-        """Whether what is put here gets a name of its own below it."""
+        """Whether this location is a directory, so that items copied to it keep their own names below it."""
         return not self.name or self.name.endswith("/")
 
     @property
     def below(self) -> str:
-        """What the names of everything below this place begin with."""
-        return self.name if self.is_directory else f"{self.name}/"  # '' of a container: everything in it.
+        """The prefix of the names of all objects below this location."""
+        return self.name if self.is_directory else f"{self.name}/"  # A container's prefix is ''.
 
     def child(self, relative: str) -> Place:
         return Place(self.container, self.below + relative)
 
     @property
     def segments_container(self) -> str:
-        """Where the pieces of large objects of this container lie; python-swiftclient's has the same name."""
+        """The container for the segments of this container's large objects. python-swiftclient uses the same name."""
         return segments_container(self.container)
 
 
@@ -58,13 +58,13 @@ def is_remote(text: str) -> bool:
 
 
 def parse(text: str) -> Place:
-    """The place that a text names, with or without `objstore:`. Raises ValueError."""
+    """Parses a location, with or without `objstore:`. Raises ValueError."""
     path = text.removeprefix(SCHEME)
     container, slash, name = path.partition("/")
     if slash and not container:
-        raise ValueError(f"{text}: expected {SCHEME}container/object, without a slash in front of the container")
+        raise ValueError(f"{text}: expected {SCHEME}container/object, without a slash before the container")
     if len(container) > _NAME_CHARACTERS:
         raise ValueError(f"{text}: the container's name is longer than {_NAME_CHARACTERS} characters")
     if any(0xD800 <= ord(character) <= 0xDFFF for character in path) or "\0" in path:
-        raise ValueError(f"{text!r}: names are text in UTF-8, without NUL")
+        raise ValueError(f"{text!r}: names must be valid UTF-8 and must not contain NUL")
     return Place(container, name)

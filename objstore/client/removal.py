@@ -1,6 +1,6 @@
-"""Objects that are deleted: many in one request where the cluster takes that, large ones with their segments.
+"""Deletion of objects, in bulk if the cluster supports it. Large objects are deleted with their segments.
 
-Segments stay where they may still be read: in a container that keeps versions.
+Segments are kept in a container with versioning, where they may still be read.
 """
 
 from __future__ import annotations
@@ -19,21 +19,21 @@ from objstore.http.status import HTTPStatus
 
 @dataclass(frozen=True, slots=True)
 class Removed:
-    """count: objects (and segments) that are gone. errors: (name, why)."""
+    """The number of objects and segments that were deleted, and a (name, reason) pair for each error."""
 
     count: int
     errors: tuple[tuple[str, str], ...] = ()
 
 
 class Remover:
-    """container: the headers of the container that things are in."""
+    """The deletion of objects from one container, whose headers are passed as `container`."""
 
     def __init__(self, account: Account, container: Mapping[str, str], *, keeps_segments: bool = False) -> None:
         self._account = account
         self._with_segments = not keeps_segments and not keeps_versions(container)
 
     def one(self, place: Place) -> Removed | None:
-        """Delete one object; None when it does not exist. Raises ClientError."""
+        """Deletes one object. Returns None if it does not exist. Raises ClientError."""
         headers = self._account.head(place.path)
         if headers is None:
             return None
@@ -43,7 +43,7 @@ class Remover:
         return Removed(1)
 
     def jobs(self, container: str, rows: Iterable[Row]) -> Iterator[Job]:
-        """One for each request, in the order of the rows; do() gives a Done whose size is the number that are gone."""
+        """Yields one job per request, in listing order. The size of a job's result is the number of deleted objects."""
         waiting: list[str] = []
         most = max(1, self._account.bulk_lines)
         for row in rows:
@@ -64,14 +64,15 @@ class Remover:
         return _job(paths[0], partial(self._single, paths[0]))
 
     def _single(self, path: str) -> BulkResult:
-        was_there = self._account.delete(path)
-        return BulkResult(int(was_there), int(not was_there), ())
+        existed = self._account.delete(path)
+        return BulkResult(int(existed), int(not existed), ())
 
 
 def remove_container(account: Account, container: str, tries: int = 5) -> bool:
-    """Delete an empty container; what was deleted in it may still be listed for a moment. Whether it was there.
+    """Deletes an empty container, and returns whether it existed. Raises ClientError.
 
-    Raises ClientError."""
+    A 409 is retried, because deleted objects may stay in the listing for a moment.
+    """
     pause = account.session.pause
     for attempt in range(tries):
         try:
@@ -80,7 +81,7 @@ def remove_container(account: Account, container: str, tries: int = 5) -> bool:
             if error.status != HTTPStatus.CONFLICT or attempt == tries - 1:
                 raise
         pause(1.0)
-    raise ClientError(f"/{container}: it is not empty")
+    raise ClientError(f"/{container}: the container is not empty")
 
 
 def _job(source: str, do: partial[BulkResult]) -> Job:

@@ -1,7 +1,7 @@
-"""Requests to one account: a token when one is needed, retries with pauses that double, answers as values.
+"""Authenticated requests to one account, with token renewal and retries with exponential backoff.
 
-What is asked for twice is the same as once (GET, HEAD, PUT, DELETE, and POST that sets metadata), so whatever got no
-answer, or 5xx, is asked again; a request that is not like that says repeats=False.
+GET, HEAD, PUT, DELETE and a POST that sets metadata are idempotent, so they are retried after a network error or a 5xx
+response. The caller of any other request passes repeats=False.
 """
 
 from __future__ import annotations
@@ -23,14 +23,18 @@ from objstore.http.status import RATE_LIMITED, HTTPStatus, is_success
 PAUSE_FIRST_S = 0.25
 PAUSE_MAX_S = 8.0
 RETRIES = 5
-_LATER = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS, RATE_LIMITED})
-_REFUSALS = frozenset(range(HTTPStatus.BAD_REQUEST, HTTPStatus.INTERNAL_SERVER_ERROR)) - _LATER
+_RETRY_LATER = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS, RATE_LIMITED})
+_REFUSALS = frozenset(range(HTTPStatus.BAD_REQUEST, HTTPStatus.INTERNAL_SERVER_ERROR)) - _RETRY_LATER
 Headers = Mapping[str, str]
 
 
 class Session:
-    """retries: of each request. sleep(seconds): between them; None: a pause that stop() ends. retried: how often a
-    request was made again."""
+    """The token and the connections for one account.
+
+    retries: The maximum number of retries of each request.
+    sleep: The function that waits between retries. By default, stop() interrupts the wait.
+    retried: The total number of retries so far.
+    """
 
     def __init__(
         self,
@@ -41,16 +45,16 @@ class Session:
         account: str = "",
         sleep: Callable[[float], object] | None = None,
     ) -> None:
-        """account: another one than the user's own, by name."""
+        """`account` names an account to use instead of the user's own."""
         self._login = login
         self._connections = Connections(trust or Trust())
         self._retries = retries
         self._account = account
         self._stopping = threading.Event()
         self._sleep = sleep or self._stopping.wait
-        self._lock = threading.RLock()  # Held while a token is asked for, which makes a connection.
+        self._lock = threading.RLock()  # Held during a login, which opens a connection and may retry.
         self._storage: Storage | None = None
-        self._has_been_in = False
+        self._has_logged_in = False
         self.retried = 0
 
     @property
@@ -69,98 +73,108 @@ class Session:
         also: Iterable[int] = (),
         repeats: bool = True,
     ) -> Answer:
-        """path: /container[/object], unquoted; '' is the account. also: statuses besides 2xx that are answers.
+        """Sends a request, with retries, and returns the complete response.
 
-        Raises Refused for every other answer, ClientError when there is none."""
-        asked = _Asked(method, path, quoted(path) + _query(query), headers or {}, body)
-        reading, attempts = self._persistently(asked, frozenset(also), self._retries if repeats else 0, is_whole=True)
-        return Answer(reading.status, reading.headers, reading.body, attempts)
+        path: The unquoted /container[/object], or '' for the account.
+        also: The statuses that are accepted in addition to 2xx.
+
+        Raises RequestRefused for any other status, and ClientError if there is no response.
+        """
+        request = _Request(method, path, quoted(path) + _query(query), headers or {}, body)
+        response, attempts = self._send_with_retries(
+            request, frozenset(also), self._retries if repeats else 0, is_whole=True
+        )
+        return Answer(response.status, response.headers, response.body, attempts)
 
     @contextmanager
     def reading(
         self, path: str, *, query: Mapping[str, str] | None = None, headers: Headers | None = None
     ) -> Iterator[Reading]:
-        """A GET whose body is read inside the block. Nothing is asked again once there is an answer.
+        """Sends a GET whose body is read inside the `with` block. There are no retries once a response is accepted.
 
-        Raises as request(); the block may raise OSError and HTTPException of the body."""
-        asked = _Asked("GET", path, quoted(path) + _query(query), headers or {})
-        reading, _ = self._persistently(asked, frozenset(), self._retries, is_whole=False)
+        Raises the same errors as request(). Reading the body may raise OSError or HTTPException.
+        """
+        request = _Request("GET", path, quoted(path) + _query(query), headers or {})
+        response, _ = self._send_with_retries(request, frozenset(), self._retries, is_whole=False)
         try:
-            yield reading
+            yield response
         finally:
-            reading.close()
+            response.close()
 
     def get_beside(self, path: str) -> Answer:
-        """An answer of the endpoint about itself, a refusal too: /info. path: from the root, quoted."""
-        asked = _Asked("GET", path, path, {}, is_beside=True)
-        reading, attempts = self._persistently(asked, _REFUSALS, self._retries, is_whole=True)
-        return Answer(reading.status, reading.headers, reading.body, attempts)
+        """Sends a GET for a quoted path at the endpoint's root, such as /info.
+
+        A permanent 4xx response is returned too.
+        """
+        request = _Request("GET", path, path, {}, is_from_root=True)
+        response, attempts = self._send_with_retries(request, _REFUSALS, self._retries, is_whole=True)
+        return Answer(response.status, response.headers, response.body, attempts)
 
     def pause(self, seconds: float) -> None:
-        """Wait, but not past stop()."""
+        """Waits for the given time, or until stop() is called."""
         self._sleep(seconds)
 
     def check(self) -> None:
-        """Raises Stopped after stop(): whoever works for long without a request asks now and then."""
+        """Raises Stopped after stop(). Code that runs for a long time without a request calls this regularly."""
         if self._stopping.is_set():
             raise Stopped
 
     def stop(self) -> None:
-        """Cut off what is under way, and begin nothing more. May be called from any thread."""
+        """Aborts the requests in flight and prevents new ones. May be called from any thread."""
         self._stopping.set()
         self._connections.abort()
 
     def close(self) -> None:
-        """Called once no thread uses it any more."""
+        """Closes the connections. Call this when no thread uses the session any more."""
         self._connections.close()
 
-    def _persistently(
-        self, asked: _Asked, also: frozenset[int], retries: int, *, is_whole: bool
+    def _send_with_retries(
+        self, request: _Request, also: frozenset[int], retries: int, *, is_whole: bool
     ) -> tuple[Reading, int]:
         pause_s, problem, status, is_renewed = PAUSE_FIRST_S, "", 0, isinstance(self._login, Given)
         for attempt in range(retries + 1):
             if attempt:
-                pause_s = self._paused(pause_s)
+                pause_s = self._back_off(pause_s)
             self.check()
             storage = self._authorized()
             try:
-                reading = self._attempt(storage, asked, is_whole)
+                response = self._attempt(storage, request, is_whole)
             except (OSError, http.client.HTTPException) as error:
                 problem, status = str(error) or type(error).__name__, 0
                 continue
-            if is_success(reading.status) or reading.status in also:
-                return reading, attempt + 1
-            problem, status = f"answered {reading.status}{reason(reading)}", reading.status
+            if is_success(response.status) or response.status in also:
+                return response, attempt + 1
+            problem, status = f"status {response.status}{reason(response)}", response.status
             if status == HTTPStatus.UNAUTHORIZED and not is_renewed:
                 is_renewed = True
                 self._forget(storage)
-            elif not _may_change(status):
+            elif not _is_transient(status):
                 break
         self.check()
-        text = f"{asked.method} {asked.path or '/'}: {problem}"
+        text = f"{request.method} {request.path or '/'}: {problem}"
         raise Refused(text, status) if status else ClientError(text)
 
-    def _paused(self, seconds: float) -> float:
-        """Wait; the next pause."""
+    def _back_off(self, seconds: float) -> float:
+        """Waits before a retry, and returns the next delay."""
         with self._lock:
             self.retried += 1
         self._sleep(seconds)
         return min(PAUSE_MAX_S, seconds * 2)
 
-    def _attempt(self, storage: Storage, asked: _Asked, is_whole: bool) -> Reading:
-        headers = {**asked.headers, "X-Auth-Token": storage.token}
+    def _attempt(self, storage: Storage, request: _Request, is_whole: bool) -> Reading:
+        headers = {**request.headers, "X-Auth-Token": storage.token}
         parts = urlsplit(storage.url)
-        base = f"{parts.scheme}://{parts.netloc}" if asked.is_beside else storage.url
-        reading = exchange(self._connections, Question(asked.method, base + asked.target, headers), asked.body)
-        if is_whole or not is_success(reading.status):
-            reading.load()
-        return reading
+        base = f"{parts.scheme}://{parts.netloc}" if request.is_from_root else storage.url
+        response = exchange(self._connections, Question(request.method, base + request.target, headers), request.body)
+        if is_whole or not is_success(response.status):
+            response.load()
+        return response
 
     def _authorized(self) -> Storage:
-        """Raises ClientError."""
+        """Returns the endpoint, and logs in first if necessary. Raises ClientError."""
         with self._lock:
             if self._storage is None:
-                storage = self._logged_in()
+                storage = self._log_in()
                 if self._account:
                     base = storage.url.rpartition("/")[0]
                     storage = Storage(f"{base}/{quoted(self._account)}", storage.token)
@@ -172,46 +186,52 @@ class Session:
             if self._storage == refused:
                 self._storage = None
 
-    def _logged_in(self) -> Storage:
-        question = self._login.question
-        if question is None:
+    def _log_in(self) -> Storage:
+        request = self._login.question
+        if request is None:
             return self._login.storage(Answer(0, {}))
-        # The first time somebody waits who may have mistyped; later a cluster that is away for a moment comes back.
-        retries, pause_s = (self._retries if self._has_been_in else 0), PAUSE_FIRST_S
+        # The first login is not retried, because the user may have mistyped. Later ones ride out a brief outage.
+        retries, pause_s = (self._retries if self._has_logged_in else 0), PAUSE_FIRST_S
         for attempt in range(retries + 1):
             if attempt:
-                pause_s = self._paused(pause_s)
+                pause_s = self._back_off(pause_s)
                 self.check()
             try:
-                reading = exchange(self._connections, question, Bytes(question.body) if question.body else None)
-                reading.load()
+                response = exchange(self._connections, request, Bytes(request.body) if request.body else None)
+                response.load()
             except (OSError, http.client.HTTPException) as error:
-                problem = ClientError(f"{question.url}: {error or type(error).__name__}")
+                problem = ClientError(f"{request.url}: {error or type(error).__name__}")
                 continue
-            if attempt < retries and _may_change(reading.status):
+            if attempt < retries and _is_transient(response.status):
                 continue
-            self._has_been_in = True
-            return self._login.storage(Answer(reading.status, reading.headers, reading.body))
+            self._has_logged_in = True
+            return self._login.storage(Answer(response.status, response.headers, response.body))
         raise problem
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
-    """path: for people; target: behind the storage URL, or (is_beside) behind the host."""
+class _Request:
+    """A request that may be sent several times.
+
+    path: The path for error messages.
+    target: The quoted path and query, relative to the storage URL or, with is_from_root, to the host.
+    """
 
     method: str
     path: str
     target: str
     headers: Headers
     body: Body | None = None
-    is_beside: bool = False
+    is_from_root: bool = False
 
 
 def _query(query: Mapping[str, str] | None) -> str:
-    """The query string with its question mark; '' for no parameters."""
+    """Returns the query string with its question mark, or '' if there are no parameters."""
     return f"?{urlencode(query, errors='surrogateescape')}" if query else ""
 
 
-def _may_change(status: int) -> bool:
-    """Whether the same request may be answered otherwise a moment later."""
-    return status in _LATER or (status >= HTTPStatus.INTERNAL_SERVER_ERROR and status != HTTPStatus.NOT_IMPLEMENTED)
+def _is_transient(status: int) -> bool:
+    """Returns whether a status is transient, so that a retry may succeed."""
+    return status in _RETRY_LATER or (
+        status >= HTTPStatus.INTERNAL_SERVER_ERROR and status != HTTPStatus.NOT_IMPLEMENTED
+    )

@@ -1,7 +1,7 @@
-"""A run of an object's bytes on their way into a file: where it stands, and whether what came is what was meant.
+"""A byte range of a download, with its position and the verification of its segments.
 
-Sans network: feed() takes what comes, in order, and says when a piece is not what its checksum says. After a break it
-goes on at `position`.
+This module does no network I/O. feed() takes the data in order, and raises an error if a segment does not match its
+checksum. After an interruption, the download resumes at `position`.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from objstore.client.landing import Part
 from objstore.client.large import Piece
 
 AT_ONCE_MAX = 64 << 20
-"""Bytes that are asked for in one request, of many small segments."""
+"""The maximum number of bytes in one request that covers several small segments."""
 
 
 class Damaged(ClientError):
-    """The bytes that came do not have the checksum that was announced."""
+    """The received bytes do not match the expected checksum."""
 
 
 def grouped(parts: Iterable[Piece]) -> list[list[Piece]]:
-    """Neighbours together, up to AT_ONCE_MAX; a larger one alone. Empty pieces are left out."""
+    """Groups adjacent segments up to RANGE_BYTES_MAX. A larger segment forms its own group. Empty ones are omitted."""
     groups: list[list[Piece]] = []
     size = 0
     for part in parts:
@@ -38,7 +38,7 @@ def grouped(parts: Iterable[Piece]) -> list[list[Piece]]:
 
 
 class Stretch:
-    """parts: neighbours, none of them empty."""
+    """The range that is covered by `parts`, which are adjacent, non-empty segments."""
 
     def __init__(self, parts: Sequence[Piece]) -> None:
         self._parts = parts
@@ -52,10 +52,10 @@ class Stretch:
         return self.end - self.position
 
     def feed(self, data: bytes) -> None:
-        """The bytes at `position`. Raises Damaged, also for more than there are."""
+        """Consumes the bytes at `position`. Raises DownloadCorrupt on a checksum mismatch or on excess data."""
         view = memoryview(data)
         if len(view) > self.left_bytes:
-            raise Damaged("more bytes came than were asked for")
+            raise Damaged("the server sent more bytes than were requested")
         while view:
             part = self._parts[self._index]
             stop = part.start + part.size_bytes
@@ -68,15 +68,18 @@ class Stretch:
 
     def _end_piece(self, part: Piece) -> None:
         if part.etag and self._digest.hexdigest() != part.etag:
-            raise Damaged(f"bytes {part.start} to {part.start + part.size_bytes - 1} have another checksum than stored")
+            raise Damaged(
+                f"bytes {part.start} to {part.start + part.size_bytes - 1} do not match their stored checksum"
+            )
         self._index += 1
         self._digest = hashlib.md5(usedforsecurity=False)
 
     def take_up(self, file: Part, check: Callable[[], None]) -> None:
-        """Go on after what an earlier copy has left in the file.
+        """Advances past the data that an earlier attempt has left in the file.
 
-        Of one piece alone, as much as the file is long, because it was written from its beginning; of several, those
-        that have their checksum."""
+        A single segment at offset 0 was written sequentially, so it resumes at the file's length. Otherwise only
+        leading segments that are complete and match their checksums are skipped.
+        """
         size = file.size_bytes
         if len(self._parts) == 1 and self._parts[0].start == 0:
             for data in read_pieces(file.descriptor, 0, min(size, self.end)):

@@ -1,4 +1,4 @@
-"""Files below a directory, in the order of their names as objects, and what is left out with the reason why."""
+"""The walk of a local directory tree in the order of object names, with a reason for each file that is excluded."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from objstore.client.landing import PART_NAME
 
 @dataclass(frozen=True, slots=True)
 class LocalFile:
-    """relative: the path below where the walk began, as an object's name."""
+    """A regular file. `relative` is its path below the root of the walk, as an object name."""
 
     path: str
     relative: str
@@ -23,7 +23,7 @@ class LocalFile:
 
 @dataclass(frozen=True, slots=True)
 class LeftOut:
-    """is_error: something that should have been copied, and cannot be."""
+    """A file that is not copied. is_error means that it should have been copied but cannot be."""
 
     path: str
     why: str
@@ -31,47 +31,48 @@ class LeftOut:
 
 
 def file_at(path: str, relative: str) -> LocalFile | LeftOut:
-    """What a command line names itself: a symbolic link counts as what it leads to."""
+    """Returns a file that is named on the command line. A symbolic link is followed."""
     try:
-        facts = os.stat(path)
+        status = os.stat(path)
     except OSError as error:
         return LeftOut(path, error.strerror or str(error), is_error=True)
-    return _judged(path, relative, facts)
+    return _classify(path, relative, status)
 
 
 def walk(root: str, *, follows_links: bool = False) -> Iterator[LocalFile | LeftOut]:
-    """Symbolic links are left out, or followed; one that leads to a directory it lies in is left out in any case.
+    """Yields the files below a directory, sorted by `relative`. A directory sorts as its name followed by a slash.
 
-    Sorted by `relative`: a directory stands where its name and a slash would."""
-    yield from _below(root, "", follows_links, frozenset())
+    Symbolic links are excluded unless follows_links is set. A link to one of its own ancestors is always excluded.
+    """
+    yield from _walk(root, "", follows_links, frozenset())
 
 
-def _below(
-    path: str, prefix: str, follows_links: bool, above: frozenset[tuple[int, int]]
+def _walk(
+    path: str, prefix: str, follows_links: bool, ancestors: frozenset[tuple[int, int]]
 ) -> Iterator[LocalFile | LeftOut]:
     try:
         here = os.stat(path)
         with os.scandir(path) as found:
-            entries = sorted((entry for entry in found), key=lambda entry: _sorting(entry, follows_links))
+            entries = sorted((entry for entry in found), key=lambda entry: _sort_key(entry, follows_links))
     except OSError as error:
         yield LeftOut(path, error.strerror or str(error), is_error=True)
         return
-    if (here.st_dev, here.st_ino) in above:
-        yield LeftOut(path, "a link to a directory that it lies in", is_error=False)
+    if (here.st_dev, here.st_ino) in ancestors:
+        yield LeftOut(path, "a link to one of its parent directories", is_error=False)
         return
     for entry in entries:
         if PART_NAME.fullmatch(entry.name):
-            yield LeftOut(entry.path, "of a download that was cut off", is_error=False)
+            yield LeftOut(entry.path, "the partial file of an interrupted download", is_error=False)
         elif entry.is_symlink() and not follows_links:
             yield LeftOut(entry.path, "a symbolic link", is_error=False)
         elif _is_directory(entry, follows_links):
-            inside = above | {(here.st_dev, here.st_ino)}
-            yield from _below(entry.path, f"{prefix}{entry.name}/", follows_links, inside)
+            inside = ancestors | {(here.st_dev, here.st_ino)}
+            yield from _walk(entry.path, f"{prefix}{entry.name}/", follows_links, inside)
         else:
             yield _entry(entry, prefix, follows_links)
 
 
-def _sorting(entry: os.DirEntry[str], follows_links: bool) -> str:
+def _sort_key(entry: os.DirEntry[str], follows_links: bool) -> str:
     return f"{entry.name}/" if _is_directory(entry, follows_links) else entry.name
 
 
@@ -84,16 +85,16 @@ def _is_directory(entry: os.DirEntry[str], follows_links: bool) -> bool:
 
 def _entry(entry: os.DirEntry[str], prefix: str, follows_links: bool) -> LocalFile | LeftOut:
     try:
-        facts = entry.stat(follow_symlinks=follows_links)
+        status = entry.stat(follow_symlinks=follows_links)
     except OSError as error:
         return LeftOut(entry.path, error.strerror or str(error), is_error=True)
-    return _judged(entry.path, prefix + entry.name, facts)
+    return _classify(entry.path, prefix + entry.name, status)
 
 
-def _judged(path: str, relative: str, facts: os.stat_result) -> LocalFile | LeftOut:
-    if not stat.S_ISREG(facts.st_mode):
-        return LeftOut(path, "no regular file", is_error=False)
+def _classify(path: str, relative: str, status: os.stat_result) -> LocalFile | LeftOut:
+    if not stat.S_ISREG(status.st_mode):
+        return LeftOut(path, "not a regular file", is_error=False)
     try:
-        return LocalFile(path, name_of(relative), facts.st_size, facts.st_mtime_ns)
+        return LocalFile(path, name_of(relative), status.st_size, status.st_mtime_ns)
     except NoFileName as error:
         return LeftOut(path, str(error), is_error=True)

@@ -1,11 +1,11 @@
-"""One file on its way to the cluster.
+"""The upload of one file.
 
-1. What is there already, the same by size and checksum, is left as it is.
-2. A file up to a segment's size: its MD5 goes before it as ETag, so that what arrives otherwise never gets the name.
-3. A larger one: its segments, several at once; those that are there with the same MD5 (an upload that was cut off) are
-   not sent again. Then the manifest, which names them with their MD5s, and only when the file is still the same.
-4. Segments of the object it has replaced go, when they were of this client's making and nothing else may read them:
-   not in a container that keeps versions, and not when another has written the object meanwhile.
+1. If the destination already has the same size and checksum, the upload is skipped.
+2. A file of up to one segment is sent with its MD5 as the ETag, so that the cluster never stores a corrupted body.
+3. A larger file is sent as segments, several at a time. Segments that an interrupted upload has left with the same MD5
+   are not sent again. The manifest, which lists the segments and their MD5s, follows only if the file is unchanged.
+4. The segments of the replaced object are deleted if this client created them and nothing else can read them. They stay
+   if the container keeps versions, or if another client has written the object in the meantime.
 """
 
 from __future__ import annotations
@@ -43,8 +43,12 @@ _MANIFEST_PUT = {"multipart-manifest": "put"}
 
 @dataclass(frozen=True, slots=True)
 class UploadOptions:
-    """segment_bytes: above it a file is cut. always: send also what seems to be there. keeps_segments: of what is
-    replaced."""
+    """The options of an upload.
+
+    segment_bytes: Larger files are split into segments.
+    always: Uploads a file even if the destination appears to be identical.
+    keeps_segments: Keeps the segments of a replaced object.
+    """
 
     segment_bytes: int = SEGMENT_BYTES
     always: bool = False
@@ -52,7 +56,7 @@ class UploadOptions:
 
 
 class Containers:
-    """Those that are written to: made when they are missing, asked about once."""
+    """The containers that a copy writes to. Each is checked once, and is created if it is missing."""
 
     def __init__(self, account: Account) -> None:
         self._account = account
@@ -61,23 +65,26 @@ class Containers:
         self.made: list[str] = []
 
     def ensure(self, name: str, like: str = "") -> Mapping[str, str]:
-        """Its headers. like: a container that a new one is to be like: storage policy, and who may read."""
+        """Returns a container's headers, and creates the container if necessary.
+
+        like: A container whose storage policy and read ACL a new container copies.
+        """
         with self._lock:
             if name not in self._known:
-                self._known[name] = self._found(name, self._known.get(like, {}))
+                self._known[name] = self._head_or_create(name, self._known.get(like, {}))
             return self._known[name]
 
-    def _found(self, name: str, like: Mapping[str, str]) -> Mapping[str, str]:
+    def _head_or_create(self, name: str, like: Mapping[str, str]) -> Mapping[str, str]:
         try:
             headers = self._account.head(f"/{name}")
         except Refused as error:
             if error.status != HTTPStatus.FORBIDDEN:
                 raise
-            headers = {}  # Perhaps it may be written to: the PUT of the object tells.
+            headers = {}  # The container may be write-only. The PUT of the object will show that.
         if headers is not None:
             return headers
-        wanted = {key: like[key] for key in ("x-storage-policy", "x-container-read") if like.get(key)}
-        self._account.put(f"/{name}", headers=wanted)
+        inherited = {key: like[key] for key in ("x-storage-policy", "x-container-read") if like.get(key)}
+        self._account.put(f"/{name}", headers=inherited)
         self.made.append(name)
         return self._account.head(f"/{name}") or {}
 
@@ -90,7 +97,7 @@ class Uploader:
         self.containers = Containers(account)
 
     def upload(self, file: LocalFile, to: Place, there: Facts | None) -> Done:
-        """there: what the destination is, as far as that is known. Raises ClientError, OSError."""
+        """Uploads a file. `there` describes the existing destination, if known. Raises ClientError or OSError."""
         descriptor = os.open(file.path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             return _Upload(self, file, to, there, descriptor).run()
@@ -99,19 +106,19 @@ class Uploader:
 
 
 class _Upload:
-    def __init__(self, owner: Uploader, file: LocalFile, to: Place, there: Facts | None, descriptor: int) -> None:
+    def __init__(self, owner: Uploader, file: LocalFile, to: Place, existing: Facts | None, descriptor: int) -> None:
         self._owner = owner
         self._account = owner.account
         self._file = file
         self._to = to
-        self._there = there
+        self._existing = existing
         self._descriptor = descriptor
-        self._begin = os.fstat(descriptor)
-        self._size = self._begin.st_size
+        self._initial_stat = os.fstat(descriptor)
+        self._size = self._initial_stat.st_size
         self._md5 = ""
 
     def run(self) -> Done:
-        if self._there is not None and not self._owner.options.always and self._is_there(self._there):
+        if self._existing is not None and not self._owner.options.always and self._is_identical(self._existing):
             return Done(Kind.SKIPPED, self._file.path, str(self._to), self._size)
         container = self._owner.containers.ensure(self._to.container)
         old = self._old_segments(container)
@@ -130,50 +137,50 @@ class _Upload:
     def _hash(self, start: int, size_bytes: int) -> str:
         return md5_of(self._descriptor, start, size_bytes, self._account.session.check)
 
-    def _is_there(self, there: Facts) -> bool:
-        """Whether the cluster has this very content."""
-        if there.size_bytes != self._size:
+    def _is_identical(self, existing: Facts) -> bool:
+        """Returns whether the cluster already has exactly this content."""
+        if existing.size_bytes != self._size:
             return False
-        if there.md5:
+        if existing.md5:
             self._md5 = self._hash(0, self._size)
-            return self._md5 == there.md5
-        if not there.is_manifest:
+            return self._md5 == existing.md5
+        if not existing.is_manifest:
             return False
         parts = pieces_of(self._account, self._to)
         if sum(part.size_bytes for part in parts) != self._size or not all(part.etag for part in parts):
             return False
         return all(self._hash(part.start, part.size_bytes) == part.etag for part in parts)
 
-    # Whole
+    # Single objects
 
     def _put_whole(self) -> str:
-        """The ETag."""
+        """Uploads the file as one object, and returns its ETag."""
         etag = self._md5 or self._hash(0, self._size)
         body = FileRegion(self._descriptor, 0, self._size, self._owner.workers.progress.counter())
         with self._owner.workers.slots:
             try:
-                answer = self._account.put(self._to.path, body, {**self._headers(), "ETag": etag})
+                response = self._account.put(self._to.path, body, {**self._headers(), "ETag": etag})
             except Refused as error:
                 raise self._changed(error) from None
-        self._compare(answer.headers, etag)
+        self._compare(response.headers, etag)
         return etag
 
-    # In segments
+    # Large objects
 
     def _put_segments(self) -> str:
-        """The ETag."""
+        """Uploads the file as a static large object, and returns its ETag."""
         if "slo" not in self._account.info:
-            raise ClientError(f"{self._size} bytes are too large for one object, and the cluster has no large objects")
+            raise ClientError(f"{self._size} bytes is too large for one object, and large objects are not enabled")
         segments = self._to.segments_container
         self._owner.containers.ensure(segments, like=self._to.container)
         plan = self._plan()
-        there = {row.name: row for row in self._account.objects(segments, plan.prefix, is_unseen_empty=True)}
+        existing = {row.name: row for row in self._account.objects(segments, plan.prefix, is_unseen_empty=True)}
         count = self._owner.workers.progress.counter()
 
         def one(start: int) -> Piece:
             name, size = plan.name_at(start), plan.size_at(start)
             etag = self._hash(start, size)
-            row = there.get(name)
+            row = existing.get(name)
             path = Place(segments, name).path
             if row is not None and (row.size_bytes, row.etag) == (size, etag):
                 count(size)
@@ -188,33 +195,33 @@ class _Upload:
         self._check_unchanged()
         etag = manifest_etag(parts)
         headers = {**self._headers(), "ETag": etag}
-        answer = self._account.put(self._to.path, manifest_body(parts), headers, _MANIFEST_PUT)
-        self._compare(answer.headers, etag)
+        response = self._account.put(self._to.path, manifest_body(parts), headers, _MANIFEST_PUT)
+        self._compare(response.headers, etag)
         return etag
 
     def _plan(self) -> Cut:
         return cut(
             self._to,
             self._size,
-            str(self._begin.st_mtime_ns),
+            str(self._initial_stat.st_mtime_ns),
             self._owner.options.segment_bytes,
             self._account.limit("slo", "max_manifest_segments", SEGMENTS_MAX),
             self._object_bytes_max,
         )
 
-    # Both
+    # Shared steps
 
     def _headers(self) -> dict[str, str]:
         kind = guess_media_type(self._to.name) or _ANY_TYPE
-        return {"Content-Type": kind, facts.MTIME: facts.mtime_text(self._begin.st_mtime_ns)}
+        return {"Content-Type": kind, facts.MTIME: facts.mtime_text(self._initial_stat.st_mtime_ns)}
 
     def _check_unchanged(self) -> None:
         now = os.fstat(self._descriptor)
-        if (now.st_size, now.st_mtime_ns) != (self._begin.st_size, self._begin.st_mtime_ns):
-            raise FileChanged("the file was changed while it was copied; copy it again")
+        if (now.st_size, now.st_mtime_ns) != (self._initial_stat.st_size, self._initial_stat.st_mtime_ns):
+            raise FileChanged("the file changed during the copy; copy it again")
 
     def _changed(self, error: Refused) -> ClientError:
-        """A refusal because of the checksum means that the file was not what it had been when it was hashed."""
+        """Returns the error to raise for a refused PUT. A checksum mismatch may mean that the file has changed."""
         if error.status == HTTPStatus.UNPROCESSABLE_ENTITY:
             self._check_unchanged()
         return error
@@ -224,19 +231,22 @@ class _Upload:
         if stored and stored != etag:
             raise ClientError(f"{self._to}: stored with ETag {stored}, expected {etag}; copy it again")
 
-    # What was replaced
+    # Segments of the replaced object
 
     def _old_segments(self, container: Mapping[str, str]) -> list[str]:
-        """Paths of the segments that the object has now, if they may go with it."""
+        """Returns the paths of the object's current segments, if they may be deleted when it is replaced."""
         if self._owner.options.keeps_segments or keeps_versions(container):
             return []
-        if self._there is None or not self._there.is_manifest:
+        if self._existing is None or not self._existing.is_manifest:
             return []
-        ours = Place(self._to.segments_container, segments_prefix(self._to.name)).path
-        return [part.path for part in pieces_of(self._account, self._to) if part.path.startswith(ours)]
+        own_prefix = Place(self._to.segments_container, segments_prefix(self._to.name)).path
+        return [part.path for part in pieces_of(self._account, self._to) if part.path.startswith(own_prefix)]
 
     def _remove(self, old: list[str], etag: str) -> None:
-        """Best effort: what stays is only room. Not when somebody else has written since, perhaps of these."""
+        """Deletes old segments on a best-effort basis, because leftovers only waste space.
+
+        Does nothing if another client has written the object since, because its manifest may use these segments.
+        """
         try:
             headers = self._account.head(self._to.path)
             if headers is None or facts_of_answer(headers).etag != etag:

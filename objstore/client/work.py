@@ -1,7 +1,7 @@
-"""Several transfers at once, in native threads, and how far they are.
+"""Concurrent transfers in native threads, and their progress.
 
-A worker thread has one file at a time; the network is used by so many at once as there are slots, whatever number of
-pieces a file is cut into.
+Each worker thread handles one file at a time. A fixed number of slots limits the concurrent network transfers, however
+many segments a file has.
 """
 
 from __future__ import annotations
@@ -26,15 +26,18 @@ _WAITING_PER_THREAD = 4
 class Kind(Enum):
     COPIED = "copied"
     SKIPPED = "skipped"
-    """There already, the same."""
+    """The destination already has the same content."""
     LEFT_OUT = "left out"
     FAILED = "failed"
 
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """What became of one file or object. why: of what was left out or failed. is_verified: whether every byte was
-    compared with a checksum."""
+    """The result for one file or object.
+
+    why: The reason why it was left out or failed.
+    is_verified: Whether every byte was verified against a checksum.
+    """
 
     kind: Kind
     source: str
@@ -46,7 +49,7 @@ class Done:
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """do(): what came of it, or raises ClientError or OSError, which is a failure of this job alone."""
+    """One transfer. do() returns its result, or raises ClientError or OSError, which fails only this job."""
 
     source: str
     destination: str
@@ -56,7 +59,7 @@ class Job:
 
 @dataclass(slots=True)
 class Transfer:
-    """One that is under way."""
+    """A transfer in progress."""
 
     name: str
     size_bytes: int
@@ -65,7 +68,7 @@ class Transfer:
 
 @dataclass
 class Progress:
-    """Counters of everything; read by whoever draws them, written by the workers."""
+    """The counters of all transfers. The workers update them, and the progress display reads them."""
 
     files: int = 0
     size_bytes: int = 0
@@ -73,7 +76,7 @@ class Progress:
     done_bytes: int = 0
     began_s: float = field(default_factory=time.monotonic)
     is_complete: bool = False
-    _under_way: list[Transfer] = field(default_factory=list)
+    _in_progress: list[Transfer] = field(default_factory=list)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def expect(self, size_bytes: int) -> None:
@@ -84,29 +87,29 @@ class Progress:
     @contextmanager
     def of(self, job: Job) -> Iterator[None]:
         transfer = Transfer(job.source, job.size_bytes)
-        _here.transfer = transfer
+        _thread_state.transfer = transfer
         with self._lock:
-            self._under_way.append(transfer)
+            self._in_progress.append(transfer)
         try:
             yield
         finally:
             with self._lock:
-                self._under_way.remove(transfer)
+                self._in_progress.remove(transfer)
                 self.files_done += 1
-                # Whatever was not sent because it was there, or failed, is no work left.
+                # Bytes that were not sent, because the job was skipped or failed, count as done.
                 self.done_bytes += transfer.size_bytes - transfer.done_bytes
 
     def resize(self, size_bytes: int) -> None:
-        """The job of this thread turns out to be of another size than was expected."""
-        transfer: Transfer | None = getattr(_here, "transfer", None)
+        """Corrects the expected size of this thread's job."""
+        transfer: Transfer | None = getattr(_thread_state, "transfer", None)
         if transfer is not None:
             with self._lock:
                 self.size_bytes += size_bytes - transfer.size_bytes
                 transfer.size_bytes = size_bytes
 
     def counter(self) -> Callable[[int], None]:
-        """The counter of this thread's job, which the threads that work for the job share."""
-        transfer: Transfer | None = getattr(_here, "transfer", None)
+        """Returns the byte counter of this thread's job. All threads that work on the job share it."""
+        transfer: Transfer | None = getattr(_thread_state, "transfer", None)
 
         def count(more_bytes: int) -> None:
             with self._lock:
@@ -118,14 +121,18 @@ class Progress:
 
     def under_way(self) -> list[Transfer]:
         with self._lock:
-            return list(self._under_way)
+            return list(self._in_progress)
 
 
-_here = threading.local()
+_thread_state = threading.local()
 
 
 class Workers:
-    """at_once: transfers over the network. stop(): makes whatever they do end soon."""
+    """The pool of worker threads.
+
+    at_once: The maximum number of concurrent network transfers.
+    stop: Makes all running jobs end promptly.
+    """
 
     def __init__(self, at_once: int, stop: Callable[[], None], progress: Progress | None = None) -> None:
         self.at_once = at_once
@@ -134,10 +141,11 @@ class Workers:
         self._stop = stop
 
     def run(self, jobs: Iterable[Job | Done], tick: Callable[[], None] = lambda: None) -> Iterator[Done]:
-        """What came of each, as it comes. A Done among the jobs is passed on. Jobs are drawn from their stream as
-        there is room for them; tick() is called now and then, from the thread that iterates.
+        """Runs jobs and yields their results in the order of completion. A JobResult among the jobs is passed through.
 
-        Whatever ends the iteration early (Ctrl-C among it) stops the workers and waits for them."""
+        Jobs are taken from the iterable only as the queue has space. tick() is called regularly in the iterating
+        thread. If the iteration ends early, for example by Ctrl-C, the workers are stopped and awaited.
+        """
         stream = iter(jobs)
         waiting: set[Future[Done]] = set()
         is_more = True
@@ -152,7 +160,7 @@ class Workers:
                             yield job
                         else:
                             self.progress.expect(job.size_bytes)
-                            waiting.add(pool.submit(self._one, job))
+                            waiting.add(pool.submit(self._run_job, job))
                     finished, waiting = wait(waiting, TICK_S, FIRST_COMPLETED)
                     tick()
                     for future in finished:
@@ -163,7 +171,7 @@ class Workers:
                     future.cancel()
                 raise
 
-    def _one(self, job: Job) -> Done:
+    def _run_job(self, job: Job) -> Done:
         with self.progress.of(job):
             try:
                 return job.do()
@@ -172,15 +180,17 @@ class Workers:
             except ClientError as error:
                 return _failed(job, str(error))
             except OSError as error:
-                return _failed(job, _said(error))
+                return _failed(job, _describe(error))
 
     def pieces(self, items: Sequence[T], do: Callable[[T], R]) -> list[R]:
-        """do() of every piece of one file, as many at once as there are slots; the results in order. The first that
-        raises ends those that have not begun, and is raised."""
-        transfer = getattr(_here, "transfer", None)
+        """Calls do() for every part of one file, limited by the slots, and returns the results in order.
+
+        The first error is raised, and cancels the parts that have not started.
+        """
+        transfer = getattr(_thread_state, "transfer", None)
 
         def one(item: T) -> R:
-            _here.transfer = transfer
+            _thread_state.transfer = transfer
             with self.slots:
                 return do(item)
 
@@ -200,6 +210,6 @@ def _failed(job: Job, why: str) -> Done:
     return Done(Kind.FAILED, job.source, job.destination, job.size_bytes, why)
 
 
-def _said(error: OSError) -> str:
+def _describe(error: OSError) -> str:
     what = error.strerror or str(error) or type(error).__name__
     return f"{what}: {error.filename}" if error.filename else what

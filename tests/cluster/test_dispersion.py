@@ -76,4 +76,4 @@ def test_copies_that_are_gone_are_missed_in_their_ring(cluster, conf):
     assert code == 1 and "partitions missing one copy." in output and "returned a 404" in error
     conf.write_text(conf.read_text().replace("auth_key = ", "auth_key = not"))
     code, _, error = populate(conf)
-    assert (code, "user admin:admin is not let in (answered 401)" in error) == (1, True)
+    assert (code, "login failed for user admin:admin (status 401)" in error) == (1, True)

@@ -346,7 +346,7 @@ def test_an_archives_entry_does_not_climb_out_of_where_it_goes(commands, owner, 
     (tmp_path / "in").mkdir()
     code, out, err = commands("cp", "-r", f"objstore:{bucket}", tmp_path / "in" / "side")
     assert code == 1 and f"1 copied (4), {len(names)} failed" in out
-    assert err.count("can be no file") == 7 and err.count("a file's name has at most 255") == 1
+    assert err.count("is not a valid file") == 7 and err.count("the limit for a file name is 255") == 1
     assert content(tmp_path) == {"in/side/good": b"good"}
 
 
@@ -359,7 +359,7 @@ def test_links_in_the_destination_lead_nowhere(commands, owner, bucket, tmp_path
     owner.upload(bucket, "file", b"mine")
     listed(owner, bucket, ["a/evil", "file"])
     code, _, err = commands("cp", "-r", f"objstore:{bucket}", tmp_path / "in")
-    assert code == 1 and "a link or a file stands where a directory is needed" in err
+    assert code == 1 and "expected a directory but found a link or a file" in err
     assert list((tmp_path / "outside").iterdir()) == []
     assert (tmp_path / "in" / "file").read_bytes() == b"mine" and not (tmp_path / "in" / "file").is_symlink()
 
@@ -403,8 +403,8 @@ def test_names_cannot_move_the_cursor(commands, owner, bucket):
         (("cp", "/", "objstore:c"), "with -r"),
         (("cp", "/nowhere/at/all", "objstore:c"), "no such file"),
         (("cp", "objstore:c", "/tmp"), "with -r"),
-        (("cp", "objstore:c/o", "objstore:"), "name a container"),
-        (("cp", "-r", "objstore:c", "objstore:c/backup"), "would copy itself"),
+        (("cp", "objstore:c/o", "objstore:"), "must include a container"),
+        (("cp", "-r", "objstore:c", "objstore:c/backup"), "into itself"),
         (("cp", "objstore:/c/o", "/tmp"), "without a slash"),
         (("cp", "objstore:no-such-container/o", "/tmp/x"), "no such object"),
         (("rm", "c"), "with -r"),
@@ -622,7 +622,7 @@ def test_what_may_only_be_written_to_takes_files(owner, endpoint, bucket, tree):
     stranger = Commands(endpoint[0], *endpoint[1]["stranger"])
     theirs = ("--account", owner.account)
     code, _, err = stranger("cp", tree / "a b", f"objstore:{bucket}/o", *theirs)
-    assert code == 1 and "answered 403" in err
+    assert code == 1 and "status 403" in err
     owner.post(bucket, headers={"X-Container-Write": endpoint[1]["stranger"][0]})
     assert stranger.copied(tree / "deep-er", f"objstore:{bucket}/", *theirs)["copied"] == 1
     assert stranger.copied("-r", tree / "deep", f"objstore:{bucket}", *theirs)["copied"] == 1

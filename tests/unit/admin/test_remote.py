@@ -114,7 +114,7 @@ def test_no_redirect_takes_a_token_or_a_key_along(status):
         with pytest.raises(ConsoleError, match=f"answered {status}"):
             ask(web)
         web.answers["/auth"] = status, {"Location": f"{other.address}/auth"}, b""
-        with pytest.raises(ConsoleError, match=f"answered {status}"):
+        with pytest.raises(ConsoleError, match=f"status {status}"):
             ask(web, lambda _: PasswordV1(f"{web.address}/auth", "a:b", "k"))
         assert other.asked == []
 

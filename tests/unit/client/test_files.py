@@ -41,10 +41,10 @@ def test_what_is_no_regular_file_is_left_out_with_a_reason(tmp_path):
     (tmp_path / ".objstore-0123456789abcdef-0123.part").write_bytes(b"half")
     found = {os.path.basename(item.path): (item.why, item.is_error) for item in walk(str(tmp_path))}
     assert found == {
-        "pipe": ("no regular file", False),
+        "pipe": ("not a regular file", False),
         "link": ("a symbolic link", False),
         "broken": ("a symbolic link", False),
-        ".objstore-0123456789abcdef-0123.part": ("of a download that was cut off", False),
+        ".objstore-0123456789abcdef-0123.part": ("the partial file of an interrupted download", False),
     }
 
 
@@ -92,7 +92,7 @@ def test_another_version_does_not_take_the_bytes_of_the_first(tmp_path):
 
 def test_two_copies_to_one_file_do_not_mix(tmp_path):
     landing = Landing(str(tmp_path))
-    with landing.part(("f",), "e"), pytest.raises(ClientError, match="another copy"), landing.part(("f",), "e"):
+    with landing.part(("f",), "e"), pytest.raises(ClientError, match="another download"), landing.part(("f",), "e"):
         pass
 
 
@@ -103,10 +103,10 @@ def test_path_tricks_links_are_not_followed(tmp_path):
     (tmp_path / "in" / "file").write_bytes(b"")
     landing = Landing(str(tmp_path / "in"))
     for parts in (("dir", "f"), ("file", "f")):
-        with pytest.raises(OSError, match="where a directory is needed"), landing.part(parts, "e"):
+        with pytest.raises(OSError, match="expected a directory"), landing.part(parts, "e"):
             pass
     (tmp_path / "in" / "place").mkdir()
-    with pytest.raises(OSError, match="where the file is to go"), landing.part(("place",), "e"):
+    with pytest.raises(OSError, match="the destination is a directory"), landing.part(("place",), "e"):
         pass
     with landing.existing(("dir", "f")) as descriptor:
         assert descriptor is None

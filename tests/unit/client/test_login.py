@@ -54,11 +54,11 @@ def test_the_catalog_says_where_the_account_is(region, url):
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        (Answer(401, {}), "not let in"),
-        (Answer(201, {}), "not let in"),
-        (Answer(201, {"x-subject-token": "t"}, b"x"), "no catalog"),
-        (Answer(201, {"x-subject-token": "t"}, b'{"token": {}}'), "no catalog"),
-        (Answer(201, {"x-subject-token": "t"}, catalog()), "no public endpoint"),
+        (Answer(401, {}), "login failed"),
+        (Answer(201, {}), "login failed"),
+        (Answer(201, {"x-subject-token": "t"}, b"x"), "no valid service catalog"),
+        (Answer(201, {"x-subject-token": "t"}, b'{"token": {}}'), "no valid service catalog"),
+        (Answer(201, {"x-subject-token": "t"}, catalog()), "no public object-store endpoint"),
     ],
 )
 def test_an_answer_that_lets_nobody_in(keystone, answer, said):

@@ -28,7 +28,7 @@ def test_a_token_that_is_refused_is_asked_for_anew_once(proxy, account):
     account.put("/c")
     assert [token for _, _, token in proxy.requests] == ["tk1", "tk2"]
     proxy.script = [Answer(401)]
-    with pytest.raises(Refused, match="answered 401"):
+    with pytest.raises(Refused, match="status 401"):
         account.put("/c")
     assert proxy.tokens == 3
 
@@ -52,7 +52,7 @@ def test_what_fails_is_tried_again_with_growing_pauses(proxy, account, pauses):
     account.put("/c")
     assert (account.session.retried, pauses) == (4, [0.25, 0.5, 1.0, 2.0])
     proxy.script = [Answer(503)]
-    with pytest.raises(ClientError, match="PUT /c: answered 503"):
+    with pytest.raises(ClientError, match="PUT /c: status 503"):
         account.put("/c")
     assert max(pauses) <= PAUSE_MAX_S
 
@@ -69,7 +69,7 @@ def test_what_would_be_answered_the_same_again_is_not_tried(proxy, account, paus
     proxy.script = [
         Answer(status, b"<html><h1>No</h1><p>the reason &amp; more</p></html>", {"Content-Type": "text/html"})
     ]
-    with pytest.raises(Refused, match=rf"answered {status} \(No the reason & more\)"):
+    with pytest.raises(Refused, match=rf"status {status} \(No the reason & more\)"):
         account.put("/c")
     assert (len(proxy.requests), pauses) == (1, [])
 
@@ -100,7 +100,7 @@ def test_as_many_headers_as_metadata_may_be(proxy, account):
 
 
 def test_a_value_cannot_become_a_header_of_its_own(proxy, account):
-    with pytest.raises(ClientError, match="no request can have"):
+    with pytest.raises(ClientError, match="not allowed in a request"):
         account.post("/c", {"X-Container-Read": "a\r\nX-Other: b"})
     assert proxy.requests == []
 
@@ -117,7 +117,7 @@ def test_a_login_that_fails_later_is_tried_again_and_the_first_is_not(proxy):
 
     session = Session(PasswordV1(proxy.url, "a:b", "k"), sleep=sleep)
     proxy.auth_status = 503
-    with pytest.raises(ClientError, match="not let in"):
+    with pytest.raises(ClientError, match="login failed"):
         Account(session).put("/c")
     assert proxy.tokens == 1
     proxy.auth_status = 200
@@ -144,7 +144,7 @@ def test_a_listing_is_read_to_its_end(proxy, account):
 )
 def test_a_listing_that_is_none_is_said(proxy, account, body):
     proxy.script = [Answer(200, body)]
-    with pytest.raises(ClientError, match="cannot be read"):
+    with pytest.raises(ClientError, match="cannot be parsed"):
         names(account.containers())
 
 
@@ -156,7 +156,7 @@ def test_a_listing_that_goes_round_in_circles_ends(proxy, account):
 @pytest.mark.parametrize("body", [b"", b"x", b"[]", b'{"Errors": 1}', b'{"Errors": [["a"]]}'])
 def test_a_bulk_answer_that_is_none_is_said(proxy, account, body):
     proxy.script = [Answer(200, body)]
-    with pytest.raises(ClientError, match="cannot be read"):
+    with pytest.raises(ClientError, match="cannot be parsed"):
         account.delete_many(["/c/o"])
 
 
@@ -169,7 +169,7 @@ def test_names_in_a_bulk_delete_cannot_be_two_lines(proxy, account):
 
 def test_a_user_that_is_not_let_in(proxy, account):
     proxy.auth_status = 401
-    with pytest.raises(ClientError, match="user a:b is not let in"):
+    with pytest.raises(ClientError, match="login failed for user a:b"):
         account.put("/c")
 
 

@@ -48,5 +48,5 @@ def test_cve_2013_6396_who_is_not_gets_no_key(proxy, authority, is_known):
 def test_a_file_without_certificates_is_said(tmp_path):
     (tmp_path / "none.pem").write_text("nothing")
     session = Session(PasswordV1("https://127.0.0.1:1/", "a:b", "k"), Trust(str(tmp_path / "none.pem")))
-    with pytest.raises(ClientError, match="none.pem: no certificates in PEM"):
+    with pytest.raises(ClientError, match="none.pem: cannot read PEM certificates"):
         Account(session).put("/c")

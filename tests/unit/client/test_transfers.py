@@ -63,7 +63,7 @@ def test_a_body_that_breaks_off_goes_on_where_it_was(proxy, download, tmp_path):
 
 def test_a_body_that_breaks_off_for_ever_is_given_up_and_kept(proxy, download, tmp_path):
     proxy.script = [stored(), stored(cut=5000), Answer(206, BODY[5000:], part_of(BODY, 5000).headers, cut=0)]
-    with pytest.raises(ClientError, match="again and again"):
+    with pytest.raises(ClientError, match="interrupted repeatedly"):
         download()
     (part,) = tmp_path.iterdir()
     assert part.name.endswith(".part") and part.read_bytes() == BODY[:5000]
@@ -72,7 +72,7 @@ def test_a_body_that_breaks_off_for_ever_is_given_up_and_kept(proxy, download, t
 def test_wrong_bytes_never_get_the_name(proxy, download, tmp_path):
     wrong = b"x" + BODY[1:]
     proxy.script = [stored(), stored(wrong, MD5)]
-    with pytest.raises(ClientError, match="another checksum"):
+    with pytest.raises(ClientError, match="do not match their stored checksum"):
         download()
     assert list(tmp_path.iterdir()) == []
 
@@ -148,14 +148,14 @@ def test_a_file_that_changes_under_way_gets_no_manifest(proxy, upload, tmp_path)
 
     info = b'{"slo": {"max_manifest_segments": 1000}}'
     proxy.script = [Answer(204), Answer(200, info), Answer(204), Answer(404), change, Answer(201)]
-    with pytest.raises(ClientError, match="changed while it was copied"):
+    with pytest.raises(ClientError, match="changed during the copy"):
         upload(segment_bytes=4096)
     assert not any("multipart-manifest" in target for _, target, _ in proxy.requests)
 
 
 def test_a_cluster_without_large_objects_is_said(proxy, upload):
     proxy.script = [Answer(204), Answer(200, b"{}")]
-    with pytest.raises(ClientError, match="the cluster has no large objects"):
+    with pytest.raises(ClientError, match="large objects are not enabled"):
         upload(segment_bytes=4096)
 
 
