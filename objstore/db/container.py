@@ -192,7 +192,12 @@ class ContainerBroker:
         if len(files) == 1:
             return current
         # During sharding, the rows are still in the retiring database, and later changes are in the fresh one.
-        old = self.database.read(read_info, path=files[0], fresh=False)
+        try:
+            old = self.database.read(read_info, path=files[0], fresh=False)
+        except NotFound:
+            if self.database.files() == files:
+                raise
+            return self.state(fresh=fresh)  # The sharder has just finished and removed the retiring database.
         info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
         return ContainerState(info, SHARDING, current.layout)
 

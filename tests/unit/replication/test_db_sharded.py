@@ -55,6 +55,16 @@ def make_fresh(broker):
         connection.commit()
 
 
+def test_a_container_is_found_while_the_sharder_removes_its_retiring_file(containers, monkeypatch):
+    broker, *_ = containers.make_all()
+    make_fresh(broker)
+    files = broker.database.files()
+    Path(files[0]).unlink()
+    listings = [files]
+    monkeypatch.setattr(type(broker.database), "files", lambda self: listings.pop() if listings else files[1:])
+    assert broker.state().info.id == "fresh-id"
+
+
 def test_ranges_go_both_ways(containers):
     first, second, _ = containers.make_all()
     give_ranges(first, SHARDS[0])
