@@ -17,7 +17,7 @@ RUNNING = ("--nonblocking", "--nolineno", "--rate", "50")
 PYTHON = (*RUNNING, "--gil")
 """Without the kernel, SQLite and digests. Where many processes wait for a core, RUNNING counts that wait as the time of
 the system call that woke another one."""
-_GIVES_WAY = ("runtime", "runtime/sync._Kernel._begin")
+_GIVES_WAY = ("runtime", "runtime/disk/sync._Context._begin")
 """It wakes a thread of the kernel, which takes the core: samples there are of waiting, with the interpreter's lock."""
 _SHOWN = 0.02
 _WORKERS_AT_MOST = 4

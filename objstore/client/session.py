@@ -200,7 +200,7 @@ class Session:
                 response = exchange(self._connections, request, Bytes(request.body) if request.body else None)
                 response.load()
             except (OSError, http.client.HTTPException) as error:
-                problem = ClientError(f"{request.url}: {error or type(error).__name__}")
+                problem = ClientError(f"{request.url}: {str(error) or type(error).__name__}")
                 continue
             if attempt < retries and _is_transient(response.status):
                 continue

@@ -240,7 +240,7 @@ class ServerConnection:
         try:
             self._stream.send(lines.respond(data), limits.client_timeout_s)
         except (LineError, TimedOut) as error:
-            self._server.logger.info("client=%s: %s", self._client[0], error or "stopped reading responses")
+            self._server.logger.info("client=%s: %s", self._client[0], str(error) or "stopped reading responses")
             self.close()
             return False
         return True

@@ -97,6 +97,8 @@ _ORDER = (
     ("keystoneauth", "staticweb", "websites are served only to clients that are not authenticated"),
     ("tempauth", "list_endpoints", "the auth filter identifies reseller administrators"),
     ("keystoneauth", "list_endpoints", "the auth filter identifies reseller administrators"),
+    ("ldapauth", "list_endpoints", "the auth filter identifies reseller administrators"),
+    ("ldapauth", "xprofile", "the auth filter identifies reseller administrators"),
     ("tempauth", "xprofile", "the auth filter identifies reseller administrators"),
     ("keystoneauth", "xprofile", "the auth filter identifies reseller administrators"),
     ("tempauth", "account_quotas", "the auth filter identifies the reseller administrators who may set quotas"),

@@ -90,7 +90,7 @@ class Authentication:
         token = query.get("X-Amz-Security-Token", query.get("x-amz-security-token"))
         if token is not None:
             key_id = sessions.base_id_of(token) or ""
-        key = self._keys.find(key_id) if key_id else None
+        key = self._find_key(key_id) if key_id else None
         return None if key is None else key.account
 
     def _version_4(self, environ: Environ, claim: signature_v4.Claim, now_s: float, *, content: str = "") -> Signed:
