@@ -54,7 +54,7 @@ class AccessKeyFile:
         """Raises UserError for who cannot be a user. Whom only a directory knows is believed to be one."""
         if not self.has_user(identity) and self._sections == [self._tempauth]:
             known = ", ".join(user.identity for user in self._users())
-            raise UserError(f"no user {identity}; there are: {known or 'none'}")
+            raise UserError(f"no user {identity}; known users: {known or 'none'}")
 
     def has_user(self, identity: str) -> bool:
         """Whether somebody is a user of tempauth."""
@@ -72,7 +72,7 @@ class AccessKeyFile:
         except ValueError as error:
             raise UserError(f"access key {pair.id!r}: {error}") from None
         if not is_whole:
-            raise UserError(f"access key {pair.id!r}: it would not be read as it was written")
+            raise UserError(f"access key {pair.id!r}: it cannot be stored unchanged in the configuration file")
         lines = list(self._lines())
         for section, known, entry in lines:
             if known.id == pair.id:

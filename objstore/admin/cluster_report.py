@@ -56,7 +56,9 @@ def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: A
     for machine, report in others.good.items():
         found += [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
     found += [
-        _finding_here(Reason(Verdict.DEGRADED, "unknown", name, f"{name} does not say how it is: {problem}"), directory)
+        _finding_here(
+            Reason(Verdict.DEGRADED, "unknown", name, f"node {name} did not report its status: {problem}"), directory
+        )
         for name, problem in others.problems.items()
         if not any(finding.reason.what == "unknown" and finding.reason.node == name for finding in found)
     ]

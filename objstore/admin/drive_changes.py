@@ -105,7 +105,7 @@ def _zone(rings: Rings, node: NodeAddress, said: int | None) -> tuple[int, int]:
     if found is None:
         if said is None:
             raise WrongZone(
-                f"{node.name} has no drives yet: say its failure domain with objstore drive add … --zone NUMBER"
+                f"{node.name} has no drives yet: specify its failure domain with objstore drive add … --zone NUMBER"
             )
         return 1, said
     if said not in (None, found[1]):

@@ -35,7 +35,7 @@ def ask_others(directory: ClusterDirectory, ask: Callable[[HolderClient, Member]
     came = within(asked, deadline_s)
     found: Answers[T] = Answers()
     for node in others:
-        answer = came.get(node.name, Answers({}, {node.name: "no answer"}))
+        answer = came.get(node.name, Answers({}, {node.name: "no response"}))
         found.good.update(answer.good)
         found.problems.update(answer.problems)
     return found

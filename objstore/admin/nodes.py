@@ -93,7 +93,8 @@ class Nodes:
         if not is_of_several(self.directory):
             raise OneMachine(
                 f"{self.directory.root}: all nodes are on one machine ({self.directory.etc / MEMBERS_FILE} is "
-                "missing); a cluster that others can join is made by: objstore init DIR --zone z1 --drives PATH ..."
+                "missing); create a cluster that other nodes can join with: objstore init DIR --zone z1 "
+                "--drives PATH ..."
             )
         return connect(self.directory)
 

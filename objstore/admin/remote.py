@@ -34,7 +34,7 @@ def texts(answer: Fields, name: str) -> list[str]:
     """A list of lines. Raises BadFields."""
     found = answer.plain().get(name)
     if not isinstance(found, list) or not all(isinstance(each, str) and each.isprintable() for each in found):
-        raise BadFields(f"answer: {name}: expected a list of lines")
+        raise BadFields(f"response: {name}: expected a list of lines")
     return found
 
 
@@ -59,12 +59,12 @@ class Console:
             self._token = ""
             answer = self._authorized(method, target, fields)
         try:
-            found = Fields.parse(answer.body, "answer")
+            found = Fields.parse(answer.body, "response")
             if is_success(answer.status):
                 return read(found)
             error = refusal_of(found, answer.status)
         except (BadFields, ValueError, KeyError, TypeError) as problem:
-            raise self._not_understood(f"answered {answer.status}, {problem}") from None
+            raise self._not_understood(f"returned {answer.status}, {problem}") from None
         if answer.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
             raise ConsoleError(f"{self.address}: {error}")
         if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
@@ -80,7 +80,8 @@ class Console:
         if self._version == __version__:
             return ConsoleError(f"{self.address}: {problem}")
         return ConsoleError(
-            f"{self.address}: the cluster runs objstore {self._version}, this command is of {__version__}: {problem}"
+            f"{self.address}: the cluster runs objstore {self._version}, but this command is version "
+            f"{__version__}: {problem}"
         )
 
     def _authorized(self, method: str, target: str, fields: Mapping[str, Any] | None) -> Answer:
@@ -96,7 +97,8 @@ class Console:
             return login.storage(Answer(0, {})).token
         if self.address.startswith("https:") and question.url.startswith(f"{endpoint}/") and endpoint[:5] == "http:":
             raise ConsoleError(
-                f"{self.address}: it has users log in without TLS, at {endpoint}: set ST_AUTH to say where"
+                f"{self.address}: the console directs logins to {endpoint}, which does not use TLS; set ST_AUTH "
+                "to the authentication URL to use"
             )
         try:
             return login.storage(_exchanged(self._first, question)).token
@@ -107,12 +109,12 @@ class Console:
         """The address of the storage API."""
         answer = self._answered(self._first, "GET", "storage")
         try:
-            found = Fields.parse(answer.body, "answer")
+            found = Fields.parse(answer.body, "response")
             self._version = found.text("version")
             return found.text("endpoint")
         except BadFields:
             where = "; the console's address is printed by objstore up"
-            raise ConsoleError(f"{self.address}: no console of objstore (answered {answer.status}){where}") from None
+            raise ConsoleError(f"{self.address}: not an objstore console (status {answer.status}){where}") from None
 
     def _answered(
         self,

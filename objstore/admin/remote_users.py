@@ -13,7 +13,8 @@ from objstore.middleware.tempauth_users import User
 
 _LIST_MAX = 1_000_000
 _NOT_SHOWN = (
-    "keys and secrets are shown when they are made: ask for this one on a node, by its directory, or make another"
+    "keys and secrets are shown remotely only when they are created; run this command on a node with its directory, "
+    "or create a new key"
 )
 
 
@@ -44,7 +45,7 @@ class RemoteUsers:
     def find(self, account: str, name: str) -> User:
         known = {user.identity: user for user in self.all()}
         if f"{account}:{name}" not in known:
-            raise UserError(f"no user {account}:{name}; there are: {', '.join(known) or 'none'}")
+            raise UserError(f"no user {account}:{name}; known users: {', '.join(known) or 'none'}")
         return known[f"{account}:{name}"]
 
     def key(self, account: str, name: str) -> str:

@@ -50,7 +50,7 @@ def _spans_of(answer: Fields) -> list[Span]:
             for began_s, minutes, *numbers in spans or ()
         ]
     except (TypeError, ValueError):
-        raise BadFields("requests: expected times with their numbers: is it of another release?") from None
+        raise BadFields("requests: expected time spans with counters; the node may run a different release") from None
 
 
 def _shown(span: Span) -> dict[str, Any]:

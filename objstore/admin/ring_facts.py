@@ -115,7 +115,7 @@ def steps_text(rings: Rings) -> str:
         return "" if known is None else known.steps
     text = LocalSteps(rings.directory, within).text()
     if text and not lock.is_held(rings.directory.run):
-        return f"{text}; nothing follows before this runs: objstore up {rings.directory.root}"
+        return f"{text}; no step starts until the cluster is running: objstore up {rings.directory.root}"
     return text
 
 

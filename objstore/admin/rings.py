@@ -73,7 +73,7 @@ class Rings:
         try:
             return self.client.facts(), ""
         except DomainError as error:
-            return None, f"nobody knows how other nodes are: {error}"
+            return None, f"the state of the other nodes is unknown: {error}"
 
     @property
     def has_builders(self) -> bool:
@@ -120,7 +120,9 @@ class Rings:
         try:
             return self.look(node, drives).left
         except (DomainError, OSError) as error:
-            raise Unseen(f"{error}; nobody can look at {node.name}: when it is gone for good, say --lost") from None
+            raise Unseen(
+                f"{error}; cannot inspect the drives of {node.name}; if the node is permanently lost, add --lost"
+            ) from None
 
     def prepare(self, node: NodeAddress, drive: str, *, may_have_data: bool) -> None:
         """The rings may name the drive then."""

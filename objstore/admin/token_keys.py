@@ -61,13 +61,19 @@ def rotate(
     _put(directory, opening)
     deaf = _tell_all(client, opening)
     if deaf:
-        raise UserError("; ".join([*deaf, "tokens are made as before; when all answer: run it again"]))
+        raise UserError(
+            "; ".join([*deaf, "tokens are still issued with the old key; run the command again when all nodes respond"])
+        )
     wait(2 * CHECK_INTERVAL_S)
     making = TokenKey(new, is_first=True, keep=1 if drop_old else KEPT)
     _put(directory, making)
     journal.note(directory, author, "user", "rotate-tokens", *(["--drop-old"] if drop_old else []))
     deaf = _tell_all(client, making)
-    return [*deaf, "there tokens are made with the old key: when it is back, run it again"] if deaf else []
+    return (
+        [*deaf, "these nodes still issue tokens with the old key; run the command again when they are back"]
+        if deaf
+        else []
+    )
 
 
 def _client(directory: ClusterDirectory) -> HolderClient | None:
@@ -86,8 +92,8 @@ def _tell_all(client: HolderClient | None, key: TokenKey) -> list[str]:
     others = [node for node in client.members.nodes if node.id != client.me.id]
     asked: dict[str, Callable[[], str]] = {node.name: partial(_tell, client, node, key) for node in others}
     answers = within(asked, 2 * ASK_S)
-    problems = {node.name: answers.get(node.name, "no answer") for node in others}
-    return [f"{name} has not heard of it: {problem}" for name, problem in problems.items() if problem]
+    problems = {node.name: answers.get(node.name, "no response") for node in others}
+    return [f"{name} did not receive the change: {problem}" for name, problem in problems.items() if problem]
 
 
 def _tell(client: HolderClient, node: Member, key: TokenKey) -> str:

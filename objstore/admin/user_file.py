@@ -75,7 +75,7 @@ class UserFile:
     def add(self, user: NewUser) -> None:
         """Raises UserError when it is there already, or cannot be written as a line."""
         if any(known.identity == str(user) for known in self.users()):
-            raise UserError(f"{user} is there already; change its key with: objstore user passwd")
+            raise UserError(f"{user} already exists; change its key with: objstore user passwd")
         _check(user)
         line = f"{option_for(user.account, user.name)} = {user.value}"
         last = max((entry for _, entry in self._entries()), key=lambda entry: entry.line, default=None)
@@ -126,7 +126,7 @@ class UserFile:
                 f"hand, or give it a line {_TOKEN_KEYS} = KEY (32 random bytes in base64url) on every node"
             )
         if "\n" in entry.value:
-            raise UserError(f"{entry.file}:{entry.line}: written on several lines; edit it by hand")
+            raise UserError(f"{entry.file}:{entry.line}: the value spans several lines; edit it manually")
         try:
             fernet_key(key)
         except ValueError as error:
@@ -139,10 +139,10 @@ class UserFile:
         for user, entry in self._entries():
             if user.identity == f"{account}:{name}":
                 if "\n" in entry.value:
-                    raise UserError(f"{entry.file}:{entry.line}: written on several lines; edit it by hand")
+                    raise UserError(f"{entry.file}:{entry.line}: the value spans several lines; edit it manually")
                 return user, entry
         known = ", ".join(user.identity for user in self.users())
-        raise UserError(f"no user {account}:{name}; there are: {known or 'none'}")
+        raise UserError(f"no user {account}:{name}; known users: {known or 'none'}")
 
     def _entries(self) -> Iterator[tuple[User, Entry]]:
         for option, entry in self._file.entries.items():
@@ -161,12 +161,14 @@ def parse_name(text: str) -> tuple[str, str]:
 
 def _check(user: NewUser) -> None:
     if option_for(user.account, user.name) not in _accepted(user):
-        raise UserError(f"{user}: no commas or control characters in names, no colon in an account")
+        raise UserError(
+            f"{user}: names may not contain commas or control characters, and an account name may not contain a colon"
+        )
     if not user.key or len(user.key.split()) != 1 or user.key.strip() != user.key:
         raise UserError("a key may not be empty or contain white space")
     for group in user.groups:
         if len(group.split()) != 1 or "," in group:
-            raise UserError(f"group {group!r}: no white space, no comma")
+            raise UserError(f"group {group!r}: a group name may not contain white space or commas")
 
 
 def _accepted(user: NewUser) -> dict[str, str]:

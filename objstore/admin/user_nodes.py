@@ -79,6 +79,6 @@ def _tell_all(directory: ClusterDirectory, tell: Callable[[HolderClient, Member]
     try:
         problems = ask_others(directory, tell, 2 * ASK_S).problems
     except DomainError as error:
-        return [f"changed here, on no other node: {error}"]
-    deaf = [f"{name} has not heard of it: {problem}" for name, problem in problems.items()]
-    return [*deaf, f"when it is back: {again}"] if deaf else []
+        return [f"the change was made on this node only: {error}"]
+    deaf = [f"{name} did not receive the change: {problem}" for name, problem in problems.items()]
+    return [*deaf, f"when the node is back, run: {again}"] if deaf else []

@@ -136,7 +136,7 @@ class Users:
     def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
         pair = KeyPair.make(identity, until_s, name)
         if until_s is not None and until_s <= time.time():
-            raise UserError("an access key cannot end before it begins")
+            raise UserError("the expiry time of an access key must be in the future")
         with locked(self.directory):
             keys = self._keys()
             keys.check_user(identity)

@@ -18,7 +18,7 @@ def _require_sqlite() -> None:
     try:
         from sqlite3 import sqlite_version, sqlite_version_info
     except ImportError as error:
-        print(f"{needed}, and {sys.executable} was built without any ({error})", file=sys.stderr)
+        print(f"{needed}, and {sys.executable} was built without SQLite ({error})", file=sys.stderr)
     else:
         if sqlite_version_info >= _SQLITE_MIN:
             return

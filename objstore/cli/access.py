@@ -13,26 +13,28 @@ from objstore.client.place import Place
 
 EXAMPLE = """\
 example:
-  objstore access photos                               what everybody may do, without logging in
-  objstore access photos family:bob                    what this user may do
-  objstore access photos/2026/cat.jpg family:bob       to this object: a policy or an ACL may be about it alone
-  objstore access photos family:bob --account AUTH_x   of another account, for who administers all
+  objstore access photos                               show what anonymous clients may do
+  objstore access photos family:bob                    show what this user may do
+  objstore access photos/2026/cat.jpg family:bob       check one object, which a policy or an ACL may single out
+  objstore access photos family:bob --account AUTH_x   check another account (cluster administrators only)
 
-Of a container, reading, writing and deleting are about objects that no rule names.
-Exit code 0: it is known; 1: it could not be found out, or is not for this user to know.
+For a container, read, write and delete refer to objects that no rule names individually.
+Exit codes: 0 success; 1 the permissions could not be determined, or you are not allowed to see them.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER[/OBJECT]")
-    parser.add_argument("whom", nargs="?", default="", metavar="ACCOUNT:USER", help="everybody, if not given")
-    parser.add_argument("--json", action="store_true", help="one JSON object")
+    parser.add_argument(
+        "whom", nargs="?", default="", metavar="ACCOUNT:USER", help="the user to check (default: an anonymous client)"
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object")
     add_login(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.container:
-        raise CommandError("name a container or an object", code=USAGE)
+        raise CommandError("specify a container or an object", code=USAGE)
     return with_account(arguments, terminal, lambda account: _show(account, arguments, terminal))
 
 

@@ -42,7 +42,8 @@ def check_seen(arguments: argparse.Namespace, terminal: Terminal, users: AnyUser
     is_shown = arguments.secrets or (terminal.shows_secrets and not arguments.json)
     if not (users.tells_keys or is_given or is_shown):
         raise CommandError(
-            "nothing was changed: this is no terminal, so nobody would see what is made; add --secrets to print it",
+            "nothing was changed: the output is not a terminal, so the new secret would not be shown; add "
+            "--secrets to print it",
             code=USAGE,
         )
 
@@ -65,7 +66,7 @@ def _add(users: AnyUsers, arguments: argparse.Namespace, terminal: Terminal) -> 
         terminal.say(f"{identity}: access key {pair.id}, secret key {pair.secret}")
     else:
         ask = f"objstore user secret {users.where} {pair.id}"
-        terminal.say(f"{identity}: access key {pair.id}; its secret: {ask}")
+        terminal.say(f"{identity}: access key {pair.id}; show its secret with: {ask}")
     return say_missed(missed, terminal)
 
 
@@ -75,7 +76,7 @@ def _list(known: list[KeyPair], arguments: argparse.Namespace, terminal: Termina
         terminal.say(json.dumps([access_key_facts(pair) for pair in pairs], indent=2))
         return OK
     for pair in pairs:
-        over = "" if pair.is_valid(time.time()) else " (over)"
+        over = "" if pair.is_valid(time.time()) else " (expired)"
         until = f"  until {pair.until}{over}" if pair.until else ""
         terminal.say(f"{pair.id}  {pair.identity}{until}  {pair.name}".rstrip())
     return OK

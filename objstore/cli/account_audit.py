@@ -41,8 +41,9 @@ examples:
   objstore-account-audit -e errors.txt AUTH_test/photos
   objstore-account-audit -c 25 -d < errors.txt
 
-Names are written as in URLs (percent-encoded). Exit codes: 0 everything is there and agrees; 1 something does not, or a
-server did not answer; 2 wrong usage; 78 rings or swift.conf cannot be used.
+Names are percent-encoded, as in URLs.
+Exit codes: 0 all replicas exist and match; 1 a replica is missing or differs, or a server did not respond;
+2 usage error; 78 the rings or swift.conf cannot be used.
 """
 ANSWER_TIMEOUT_S = 30.0
 _BATCH = 1000
@@ -67,7 +68,7 @@ class Audit:
     def _account(self, names: _Names) -> None:
         self.checked["accounts"] += 1
         for container, mine, answering in self.survey.rows(names):
-            self._note_absent((*names, container), "listing of the account", mine, answering)
+            self._note_absent((*names, container), "account listing", mine, answering)
             self._container((*names, container))
 
     def _container(self, names: _Names) -> None:
@@ -75,15 +76,17 @@ class Audit:
         replies = self.survey.ask(names, "HEAD")
         indexes = {reply.headers.get(POLICY_INDEX, "") for reply in replies if reply.is_success}
         if len(indexes) > 1:
-            self.survey.note(names, None, f"its replicas have several storage policies: {', '.join(sorted(indexes))}")
+            self.survey.note(names, None, f"the replicas have different storage policies: {', '.join(sorted(indexes))}")
         index = min((int(each) for each in indexes if each.isdecimal()), default=0)
         rows = self.survey.rows(names)
         while batch := list(islice(rows, _BATCH)):
             work = deque(((*names, name), {row.etag for row in mine.values()}) for name, mine, _ in batch)
             for name, mine, answering in batch:
-                self._note_absent((*names, name), "listing of the container", mine, answering)
+                self._note_absent((*names, name), "container listing", mine, answering)
                 if len({row.etag for row in mine.values()}) > 1:
-                    self.survey.note((*names, name), None, "its container's replicas list it with several ETags")
+                    self.survey.note(
+                        (*names, name), None, "the container's replicas list this object with different ETags"
+                    )
             self._in_turns(work, index)
 
     def _one_object(self, names: _Names) -> None:
@@ -108,11 +111,11 @@ class Audit:
         found = self.survey.found(names, self.survey.ask(names, "HEAD", policy_index=policy_index))
         etags = {_bare(reply.headers.get("etag", "")) for reply in found}
         if len(etags) > 1:
-            self.survey.note(names, None, f"its replicas have several ETags: {', '.join(sorted(etags))}")
+            self.survey.note(names, None, f"the replicas have different ETags: {', '.join(sorted(etags))}")
         elif etags and len(listed) == 1 and not etags & {_bare(each) for each in listed}:
             # A manifest is listed with the ETag of its contents.
             if not any(ROW_ETAG in reply.headers for reply in found):
-                self.survey.note(names, None, f"its ETag is {min(etags)}, the listing says {min(listed)}")
+                self.survey.note(names, None, f"the ETag is {min(etags)}, but the listing has {min(listed)}")
         if self.downloads:
             for reply in found:
                 self._download(names, reply.node, _bare(reply.headers.get("etag", "")), policy_index)
@@ -135,41 +138,60 @@ class Audit:
             finally:
                 connection.close()
         except PeerError as error:
-            self.survey.note(names, node, f"its body: {error}")
+            self.survey.note(names, node, f"cannot read the body: {error}")
             return
         if head.status != HTTPStatus.OK:
-            self.survey.note(names, node, f"it answers {head.status} to GET")
+            self.survey.note(names, node, f"GET returned status {head.status}")
         elif digest.hexdigest() != etag:
-            self.survey.note(names, node, f"the MD5 of its body is {digest.hexdigest()}, its ETag {etag}")
+            self.survey.note(names, node, f"the MD5 of the body is {digest.hexdigest()}, but the ETag is {etag}")
 
     def _note_absent(self, names: _Names, what: str, mine: Iterable[Node], answering: Sequence[Node]) -> None:
         present = set(mine)
         for node in answering:
             if node not in present:
-                self.survey.note(names, node, f"not in this {what}")
+                self.survey.note(names, node, f"missing from this replica's {what}")
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = tool_parser(
-        "objstore-account-audit", "Whether all replicas of accounts, containers and objects are there.", _EXAMPLE
-    )
-    parser.add_argument("names", nargs="*", metavar="ACCOUNT[/CONTAINER[/OBJECT]]", help="from standard input without")
-    parser.add_argument("-c", "--concurrency", type=_count, default=50, metavar="N", help="objects at once (50)")
-    parser.add_argument(
-        "-r", "--ring-dir", type=Path, default=Path("/etc/swift"), metavar="DIR", help="rings, swift.conf (/etc/swift)"
+        "objstore-account-audit",
+        "Check that all replicas of accounts, containers and objects exist and match.",
+        _EXAMPLE,
     )
     parser.add_argument(
-        "-e", "--errors", type=Path, metavar="FILE", help="write what is not right there, a name a line"
+        "names",
+        nargs="*",
+        metavar="ACCOUNT[/CONTAINER[/OBJECT]]",
+        help="what to audit (default: read names from standard input)",
     )
-    parser.add_argument("-d", "--download", action="store_true", help="also read bodies and compare their MD5")
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument(
+        "-c",
+        "--concurrency",
+        type=_count,
+        default=50,
+        metavar="N",
+        help="number of objects to check concurrently (default: 50)",
+    )
+    parser.add_argument(
+        "-r",
+        "--ring-dir",
+        type=Path,
+        default=Path("/etc/swift"),
+        metavar="DIR",
+        help="directory with the rings and swift.conf (default: /etc/swift)",
+    )
+    parser.add_argument(
+        "-e", "--errors", type=Path, metavar="FILE", help="write the names that have problems to FILE, one per line"
+    )
+    parser.add_argument("-d", "--download", action="store_true", help="also download the bodies and verify their MD5")
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     asked = [parsed(text) for text in (arguments.names or _lines_of_stdin())]
     if not asked:
-        raise CommandError("name an account, or pipe names in; see --help", code=USAGE)
+        raise CommandError("specify an account, or pass names on standard input; see --help", code=USAGE)
     cluster = load_cluster(arguments.ring_dir)
     with calling_as(identity_of(cluster)):
         survey = Survey(cluster, tool_client("account-audit", ANSWER_TIMEOUT_S))

@@ -170,14 +170,14 @@ class _Rounds:
                 self._pool.run(self._on_addresses, addresses)
                 self._addresses = addresses
         except (OSError, ConfigError) as error:
-            _log.error("rsync does not admit the nodes there are now: %s", error)
+            _log.error("cannot update the nodes that rsync admits: %s", error)
 
     def _round(self, served: Agent) -> bool:
         """Whether there is news."""
         try:
             return self._pool.run(served.round)
         except (DomainError, OSError) as error:
-            _log.error("the round failed: %s", error)
+            _log.error("the distribution round failed: %s", error)
         except Exception:  # The boundary of a round: the next one may go better.
-            _log.exception("the round failed")
+            _log.exception("the distribution round failed")
         return False

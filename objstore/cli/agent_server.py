@@ -24,10 +24,10 @@ from objstore.runtime.worker import Program
 
 _EPILOG = """\
 example:
-  objstore-agent /var/lib/objstore      where `objstore join ... --no-up` has made this machine a node
+  objstore-agent /var/lib/objstore      after `objstore join ... --no-up` has made this machine a node
 
-Signals: SIGTERM stop, SIGHUP start anew with the files as they are.
-Exit codes: 0 stopped when asked; 78 DIR is no node of a cluster of several machines, or its files cannot be used.
+Signals: SIGTERM stops the agent; SIGHUP restarts it with the current files.
+Exit codes: 0 stopped on request; 78 DIR is not a node of a multi-machine cluster, or its files cannot be used.
 """
 
 
@@ -42,7 +42,9 @@ def main(
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     parser = argparse.ArgumentParser(
         prog="objstore-agent",
-        description="The agent of a node: members, rings and drives, as the cluster's holder and its operators ask.",
+        description=(
+            "Run a node's agent, which manages members, rings and drives for the ring coordinator and for operators."
+        ),
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -57,8 +59,8 @@ def _serve(directory: ClusterDirectory) -> int:
         if program is None:
             raise CannotStart(
                 [
-                    f"{directory.etc / MEMBERS_FILE}: is missing: {directory.root} is no node of a cluster of several "
-                    "machines; see: objstore join --help"
+                    f"{directory.etc / MEMBERS_FILE} is missing, so {directory.root} is not a node of a "
+                    "multi-machine cluster; see: objstore join --help"
                 ]
             )
         return [program]
@@ -73,7 +75,7 @@ def _serve(directory: ClusterDirectory) -> int:
             directory.cache(node).mkdir(parents=True, exist_ok=True)
         return Supervisor(plan, Options(str(directory.root)), say=lambda text: None).run()
     except OSError as error:
-        raise CommandError(f"{error.filename}: cannot be made ({error.strerror})") from None
+        raise CommandError(f"{error.filename}: cannot be created ({error.strerror})") from None
     except CannotStart as error:
         raise CommandError(*error.lines) from None
 

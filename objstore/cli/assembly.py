@@ -30,7 +30,9 @@ def completed(ini: IniFile) -> tuple[IniFile, list[str]]:
     if wrong:
         line = ini.entries(_PIPELINE).get("pipeline")
         place = f"{line.file}:{line.line}" if line is not None else str(ini.path)
-        raise ConfigError([ConfigProblem(place, _PIPELINE, "", "", "another order of filters", text) for text in wrong])
+        raise ConfigError(
+            [ConfigProblem(place, _PIPELINE, "", "", "a different order of filters", text) for text in wrong]
+        )
     return _with_pipeline(ini, names), notes
 
 
@@ -89,7 +91,9 @@ def internal_pipeline(
     for name in pipeline(ini):
         if rules.canonical(name) in _NOT_INSIDE or rules.canonical(name) in without:
             place = f"{line.file}:{line.line}" if line is not None else str(ini.path)
-            problems.append(ConfigProblem(place, _PIPELINE, "pipeline", name, "an internal pipeline without it"))
+            problems.append(
+                ConfigProblem(place, _PIPELINE, "pipeline", name, "an internal pipeline without this filter")
+            )
     if problems:
         raise ConfigError(problems)
     return load_app(_with_filters(ini, filters))

@@ -84,11 +84,13 @@ def _operator(directory: ClusterDirectory, command: str, *, shows_key: bool) -> 
     user = next((user for user in users if RESELLER_ADMIN in user.groups), None)
     if user is None:
         groups = f"--group .admin --group {RESELLER_ADMIN}"
-        yield f"  operator   nobody yet: {command} user add {where} cluster:admin {groups}"
+        yield f"  operator   none yet; create one with: {command} user add {where} cluster:admin {groups}"
     elif shows_key:
-        yield f"  operator   {user.identity}, key {user.key} (sees and changes the whole cluster)"
+        yield f"  operator   {user.identity}, key {user.key} (administers the whole cluster)"
     else:
-        yield f"  operator   {user.identity} (its key: {command} user key {where} {shlex.quote(user.identity)})"
+        yield (
+            f"  operator   {user.identity} (show the key with: {command} user key {where} {shlex.quote(user.identity)})"
+        )
 
 
 def first_user(directory: ClusterDirectory) -> User | None:

@@ -16,7 +16,7 @@ example:
   objstore config check ~/cluster
   objstore config check /etc/swift/proxy-server.conf
 
-Exit code 0: nothing wrong; 78: what is wrong is listed, one line each.
+Exit codes: 0 no problems found; 78 problems found, which are listed one per line.
 """
 
 
@@ -36,12 +36,12 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             terminal.say(f"note: {note}")
         if lines:
             return EX_CONFIG
-        terminal.say(f"{path}: nothing is wrong")
+        terminal.say(f"{path}: no problems found")
         return OK
     role = next((role for role in ROLE_PORTS if path.name.startswith(role)), None)
     if role is None:
         raise CommandError(f"{path}: expected a cluster's directory or a file named {', '.join(ROLE_PORTS)}.conf")
     for note in read_server(path, role, "-").notes:
         terminal.say(f"note: {note}")
-    terminal.say(f"{path}: nothing is wrong")
+    terminal.say(f"{path}: no problems found")
     return OK

@@ -24,9 +24,9 @@ from objstore.client.connections import Trust
 from objstore.client.login import Login, PasswordV1
 
 _AS_WHOM = (
-    "as whom? Give one of:",
+    "no credentials were given; use one of:",
     "  --as ACCOUNT:USER (or ST_USER), with the key in ST_KEY",
-    "  OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME in the environment: with Keystone",
+    "  OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME in the environment, for Keystone",
 )
 
 

@@ -34,31 +34,36 @@ from objstore.wire.expiry_queue import ExpiryQueue
 
 _EXAMPLE = """\
 example:
-  objstore-container-deleter AUTH_photos old                     everything in it, as it is now
-  objstore-container-deleter AUTH_photos logs --prefix 2024/     what begins like this
-  objstore-container-deleter AUTH_photos logs --marker 2024/07   go on behind this name
+  objstore-container-deleter AUTH_photos old                     delete all objects that are in the container now
+  objstore-container-deleter AUTH_photos logs --prefix 2024/     delete only the names with this prefix
+  objstore-container-deleter AUTH_photos logs --marker 2024/07   resume after this name
 
-Objects written after TIMESTAMP stay. The container itself stays, too: delete it when it is empty.
-Exit codes: 0 all are queued; 1 some are not (it is said where to go on); 78 swift.conf or a ring cannot be used.
+Objects written after TIMESTAMP are kept. The container is also kept; delete it when it is empty.
+Exit codes: 0 all objects were queued; 1 some were not (the output shows how to resume); 78 swift.conf or a ring cannot
+be used.
 """
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = tool_parser(
-        "objstore-container-deleter", "Have a container's objects deleted in the background.", _EXAMPLE
+        "objstore-container-deleter", "Queue a container's objects for deletion in the background.", _EXAMPLE
     )
     parser.add_argument("account", type=_name, metavar="ACCOUNT")
     parser.add_argument("container", type=_name, metavar="CONTAINER")
-    parser.add_argument("--prefix", default="", help="only objects whose names begin like this")
-    parser.add_argument("--marker", default="", help="only names behind this one")
-    parser.add_argument("--end-marker", default="", help="only names in front of this one")
-    parser.add_argument("--timestamp", type=timestamp_argument, metavar="TIMESTAMP", help="of the deletion (now)")
+    parser.add_argument("--prefix", default="", help="only objects whose names start with this prefix")
+    parser.add_argument("--marker", default="", help="only names that sort after this one")
+    parser.add_argument("--end-marker", default="", help="only names that sort before this one")
+    parser.add_argument(
+        "--timestamp", type=timestamp_argument, metavar="TIMESTAMP", help="timestamp of the deletion (default: now)"
+    )
     parser.add_argument(
         "-d", "--swift-dir", type=Path, default=Path("/etc/swift"), metavar="DIR",
-        help="where swift.conf and the rings are (%(default)s)",
+        help="directory with swift.conf and the rings (default: %(default)s)",
     )  # fmt: skip
-    parser.add_argument("--config", default="", metavar="FILE", help="an internal-client.conf, where one is needed")
-    parser.add_argument("--json", action="store_true", help="one JSON object of what was done")
+    parser.add_argument(
+        "--config", default="", metavar="FILE", help="the internal-client.conf to use, if one is needed"
+    )
+    parser.add_argument("--json", action="store_true", help="print the result as one JSON object")
     return parser
 
 
@@ -79,7 +84,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
         for names in _pages(client, path, arguments):
             if not queue.add(names):
-                return _tell(queue, arguments, terminal, "not taken by most of the servers of the queue")
+                return _tell(queue, arguments, terminal, "a majority of the queue's servers did not accept the entries")
     except ListingFailed as error:
         return _tell(queue, arguments, terminal, str(error))
     return _tell(queue, arguments, terminal)
@@ -119,7 +124,7 @@ def _check_there(client: InternalClient, path: str) -> None:
     if response.status == HTTPStatus.NOT_FOUND:
         raise CommandError(f"{printable(path)}: no such container", code=FAILED)
     if not response.is_success:
-        raise CommandError(f"{printable(path)}: answered {response.status}", code=FAILED)
+        raise CommandError(f"{printable(path)}: the cluster returned status {response.status}", code=FAILED)
 
 
 def _pages(client: InternalClient, path: str, arguments: argparse.Namespace) -> Iterator[list[str]]:
@@ -135,7 +140,7 @@ def _pages(client: InternalClient, path: str, arguments: argparse.Namespace) -> 
 
 def _tell(queue: _Queue, arguments: argparse.Namespace, terminal: Terminal, problem: str = "") -> int:
     if problem:
-        terminal.complain(f"{problem}; go on with: --marker {json.dumps(queue.last or arguments.marker)}")
+        terminal.complain(f"{problem}; resume with: --marker {json.dumps(queue.last or arguments.marker)}")
     if arguments.json:
         terminal.say(json.dumps({"queued": queue.count, "last": queue.last, "is_complete": not problem}))
     else:

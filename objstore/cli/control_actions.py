@@ -50,7 +50,7 @@ def start(files: Sequence[PidFile], how: How, run_dir: Path, terminal: Terminal)
     if how.is_once:
         servers = [file.server for file in files if file.server in ROLE_PORTS]
         for server in servers:
-            terminal.say(f"{server}: a server has no single pass; left out")
+            terminal.say(f"{server}: skipped, because only daemons can run a single pass")
         files = [file for file in files if file.server not in ROLE_PORTS]
     if how.is_attached:
         with _only_one(run_dir):
@@ -88,10 +88,12 @@ def stop(files: Sequence[PidFile], wait_s: float, kills_then: bool, terminal: Te
     left = _wait_until_gone(asked, wait_s) if wait_s else []
     if left and kills_then:
         for file in left:
-            terminal.complain(f"{file.server}: still there after {wait_s:g} s; killed")
+            terminal.complain(f"{file.server}: still running after {wait_s:g} s; killed")
         return kill(left, wait_s, terminal)
     for file in left:
-        terminal.complain(f"{file.server}: still there after {wait_s:g} s ({file.conf}); --kill-after-timeout ends it")
+        terminal.complain(
+            f"{file.server}: still running after {wait_s:g} s ({file.conf}); use --kill-after-timeout to kill it"
+        )
     return not left
 
 
@@ -113,7 +115,9 @@ def _signal_all(files: Sequence[PidFile], number: signal.Signals, terminal: Term
         try:
             is_signalled = file.send(number)
         except PermissionError:
-            raise CommandError(f"{file.server}: it belongs to another user; try as root", code=FAILED) from None
+            raise CommandError(
+                f"{file.server}: the process belongs to another user; try as root", code=FAILED
+            ) from None
         if is_signalled:
             terminal.say(f"{file.server}: {number.name} sent ({file.conf})")
             signalled.append(file)
@@ -210,13 +214,15 @@ class _Manager:
                     return True
             if child.process.poll() is not None:
                 return _not_started(child, terminal)
-        terminal.complain(f"{file.server}: not ready after {READY_WITHIN_S:g} s; it may still come: {child.errors}")
+        terminal.complain(
+            f"{file.server}: not ready after {READY_WITHIN_S:g} s; it may still be starting, see {child.errors}"
+        )
         return False
 
 
 def _not_started(child: _Child, terminal: Terminal) -> bool:
     child.file.remove()
-    terminal.complain(f"{child.file.server}: it ended with exit code {child.process.returncode} ({child.file.conf})")
+    terminal.complain(f"{child.file.server}: exited with code {child.process.returncode} ({child.file.conf})")
     for line in child.errors.read_text(errors="replace").splitlines()[-_ERROR_LINES:]:
         terminal.complain(f"  {line.removeprefix('objstore: ')}")
     return False
@@ -230,7 +236,7 @@ def _wait_for_end(child: _Child, terminal: Terminal) -> bool:
         code = child.process.wait()
     child.file.remove()
     if code:
-        terminal.complain(f"{child.file.server}: it ended with exit code {code} ({child.file.conf})")
+        terminal.complain(f"{child.file.server}: exited with code {code} ({child.file.conf})")
     return code == 0
 
 

@@ -59,7 +59,7 @@ def wanted(words: Iterable[str]) -> tuple[list[Wanted], bool]:
             is_by_name = False
             names = [name for name in known if fnmatch.fnmatchcase(name, word)]
             if not names:
-                raise UnknownServer(f"{word}: no server or daemon is called so; there are {', '.join(known)}")
+                raise UnknownServer(f"{word}: no server or daemon matches; the known names are {', '.join(known)}")
             found |= dict.fromkeys(map(Wanted, names))
         else:
             found[_named(word, known)] = None

@@ -18,14 +18,14 @@ from objstore.client.work import Done, Kind, Progress, Workers
 
 EXAMPLE = """\
 example:
-  objstore cp cat.jpg objstore:photos/2026/          a file; the container is made when it is missing
-  objstore cp -r ~/Pictures objstore:photos          what is in the directory, below the container
-  objstore cp -r objstore:photos/2026 ~/restored     and back
-  objstore cp objstore:photos/a objstore:archive/b   within the cluster, without coming by here
+  objstore cp cat.jpg objstore:photos/2026/          upload a file; a missing container is created
+  objstore cp -r ~/Pictures objstore:photos          upload the contents of a directory
+  objstore cp -r objstore:photos/2026 ~/restored     download them again
+  objstore cp objstore:photos/a objstore:archive/b   copy within the cluster, on the server side
 
-The same command again goes on where it was cut off: what is there with the same size and checksum is skipped, large
-files go on with the segments or bytes that are missing.
-Exit code 0: all is there; 1: something could not be copied (each is said); 130: Ctrl-C.
+Run the same command again to resume an interrupted copy. Files that exist with the same size and checksum are skipped,
+and large files continue with the missing segments or bytes.
+Exit codes: 0 everything was copied; 1 some files could not be copied (each is reported); 130 interrupted by Ctrl-C.
 """
 _ERRORS_SHOWN = 100
 _AT_ONCE = 8
@@ -35,20 +35,27 @@ _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("sources", nargs="+", metavar="SOURCE", help="a path, or objstore:CONTAINER[/NAME]")
-    parser.add_argument("destination", metavar="DESTINATION", help="likewise")
-    parser.add_argument("-r", "--recursive", action="store_true", help="directories with all that is in them")
+    parser.add_argument("destination", metavar="DESTINATION", help="a path, or objstore:CONTAINER[/NAME]")
+    parser.add_argument("-r", "--recursive", action="store_true", help="copy directories and their contents")
     parser.add_argument("-L", "--follow", action="store_true", help="follow symbolic links below a directory")
-    parser.add_argument("-f", "--force", action="store_true", help="copy what is there already with the same content")
+    parser.add_argument("-f", "--force", action="store_true", help="copy even if the destination has the same content")
     parser.add_argument(
-        "-j", "--jobs", type=_jobs, default=_AT_ONCE, metavar="N", help="transfers at once (%(default)s)"
+        "-j",
+        "--jobs",
+        type=_jobs,
+        default=_AT_ONCE,
+        metavar="N",
+        help="number of concurrent transfers (default: %(default)s)",
     )
     parser.add_argument(
         "--segment-size", type=_size, default=SEGMENT_BYTES, metavar="SIZE",
-        help="larger files go up in segments of this size: 500M, 1G (128M)",
+        help="upload larger files in segments of this size, such as 500M or 1G (default: 128M)",
     )  # fmt: skip
-    parser.add_argument("--keep-segments", action="store_true", help="of large objects that are replaced")
-    parser.add_argument("-q", "--quiet", action="store_true", help="no progress, no summary")
-    parser.add_argument("--json", action="store_true", help="a JSON object per file, then one for all")
+    parser.add_argument(
+        "--keep-segments", action="store_true", help="keep the segments of large objects that are overwritten"
+    )
+    parser.add_argument("-q", "--quiet", action="store_true", help="do not print progress or a summary")
+    parser.add_argument("--json", action="store_true", help="print one JSON object per file, then one with the totals")
     add_login(parser)
 
 
@@ -75,7 +82,7 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
                 terminal.say(json.dumps(_facts(done)))
     except KeyboardInterrupt:
         lines.clear()
-        terminal.complain(f"interrupted after {report.copied} files; the same command goes on from here")
+        terminal.complain(f"interrupted after {report.copied} files; run the same command again to resume")
         raise
     finally:
         lines.clear()
@@ -125,9 +132,9 @@ class Report:
     def _summary(self) -> str:
         parts = [f"{self.copied} copied ({size_shown(self.size_bytes, True)})"]
         if self.skipped:
-            parts.append(f"{self.skipped} there already")
+            parts.append(f"{self.skipped} already up to date")
         if self.left_out:
-            parts.append(f"{self.left_out} left out (links, devices)")
+            parts.append(f"{self.left_out} ignored (links, devices)")
         if self.unverified:
             parts.append(f"{self.unverified} without a checksum to compare")
         if self.failed:

@@ -42,13 +42,13 @@ _GRACE_S = 1.3
 _REFUSED = "refused"
 _EPILOG = """\
 example:
-  objstore-{name} /etc/swift/{role}.conf                              until SIGTERM
-  objstore-{name} /etc/swift/{role}.conf --once --devices sdb1,sdc1   one pass over two disks
+  objstore-{name} /etc/swift/{role}.conf                              run until SIGTERM
+  objstore-{name} /etc/swift/{role}.conf --once --devices sdb1,sdc1   run one pass over two drives
 
-Settings: [{name}] of CONF; all of them, with their defaults, stand in etc/{role}.conf-sample.
-Signals: SIGTERM stop, SIGHUP read the configuration again.
-Exit codes: 0 stopped when asked, or with --once: all was done; 1 with --once: something failed (see the log);
-78 the configuration cannot be used (each problem is one line).
+Settings are read from section [{name}] of CONF. etc/{role}.conf-sample lists them all with their defaults.
+Signals: SIGTERM stops the daemon; SIGHUP reloads the configuration.
+Exit codes: 0 stopped on request, or the --once pass was complete; 1 the --once pass had failures (see the log);
+78 the configuration cannot be used (one line per problem).
 """
 
 
@@ -77,16 +77,18 @@ def run_daemon(
 def _parser(name: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=f"objstore-{name}",
-        description=f"The daemon {name} of a storage node, from the node's ini file or conf.d directory.",
+        description=f"Run the {name} daemon of a storage node, configured by an ini file or a conf.d directory.",
         epilog=_EPILOG.format(name=name, role=role_of(name)),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("conf", metavar="CONF", type=Path, help="an ini file, or a directory of *.conf files")
-    parser.add_argument("--once", action="store_true", help="one pass, then end")
-    parser.add_argument("--verbose", action="store_true", help="log everything, whatever log_level says")
-    parser.add_argument("--devices", type=_names, metavar="A,B", help="only these devices")
-    parser.add_argument("--partitions", type=_numbers, metavar="1,2", help="only these partitions")
-    parser.add_argument("--policies", type=_numbers, metavar="0,1", help="only these storage policies, by index")
+    parser.add_argument("--once", action="store_true", help="run one pass and exit")
+    parser.add_argument("--verbose", action="store_true", help="log at debug level, regardless of log_level")
+    parser.add_argument("--devices", type=_names, metavar="A,B", help="process only these drives")
+    parser.add_argument("--partitions", type=_numbers, metavar="1,2", help="process only these partitions")
+    parser.add_argument(
+        "--policies", type=_numbers, metavar="0,1", help="process only these storage policies, by index"
+    )
     return parser
 
 
@@ -119,7 +121,7 @@ def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Ter
     terminal.say(f"{name}: {report.job_count} jobs in {report.elapsed_s:.1f} s {summary}".rstrip())
     if not report.is_complete:
         failures = report.counts.get(FAILURES, 0)
-        terminal.complain(f"{name}: not everything was done ({failures} failures; see the log)")
+        terminal.complain(f"{name}: the pass was incomplete ({failures} failures; see the log)")
     return OK if report.is_complete else FAILED
 
 

@@ -32,7 +32,7 @@ examples:
   objstore-{kind}-info /srv/node/sdb1/{kind}s/1234/abc/0123…abc/0123…abc.db
   objstore-{kind}-info FILE --drop-prefixes --json
 
-Exit codes: 0; 1 the file does not lie where it belongs; 2 wrong usage; 78 it cannot be read as a database of {kind}s.
+Exit codes: 0 success; 1 the file is misplaced; 2 usage error; 78 the file is not a readable {kind} database.
 """
 _TIMES = {
     "created_at": "Created at",
@@ -90,18 +90,30 @@ def info_main(kind: str) -> Main:
 
     def parser() -> argparse.ArgumentParser:
         found = tool_parser(
-            f"objstore-{kind}-info", f"What one {kind} database says, and where it belongs.", _EXAMPLE.format(kind=kind)
+            f"objstore-{kind}-info",
+            f"Show the contents of one {kind} database and where it belongs.",
+            _EXAMPLE.format(kind=kind),
         )
-        found.add_argument("file", type=Path, metavar="FILE", help="a database file of a hash directory")
+        found.add_argument("file", type=Path, metavar="FILE", help="a database file in a hash directory")
         found.add_argument(
-            "-d", "--swift-dir", type=Path, metavar="DIR", help=f"ring and swift.conf ({DEFAULT_SWIFT_DIR}, if there)"
+            "-d",
+            "--swift-dir",
+            type=Path,
+            metavar="DIR",
+            help=f"directory with the ring and swift.conf (default: {DEFAULT_SWIFT_DIR}, if it exists)",
         )
-        found.add_argument("--drop-prefixes", action="store_true", help="metadata without X-…-Meta- and its like")
-        found.add_argument("--stat-only", action="store_true", help="nothing about the ring")
-        found.add_argument("-s", "--sync", action="store_true", help="how far it and other replicas have followed")
+        found.add_argument(
+            "--drop-prefixes", action="store_true", help="show metadata names without prefixes such as X-…-Meta-"
+        )
+        found.add_argument("--stat-only", action="store_true", help="omit the ring information")
+        found.add_argument(
+            "-s", "--sync", action="store_true", help="show the incoming and outgoing replication sync points"
+        )
         if kind == "container":
-            found.add_argument("-v", "--verbose", action="store_true", help="every shard range, deleted ones too")
-        found.add_argument("--json", action="store_true", help="for a script")
+            found.add_argument(
+                "-v", "--verbose", action="store_true", help="show all shard ranges, including deleted ones"
+            )
+        found.add_argument("--json", action="store_true", help="print JSON")
         return found
 
     def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -119,7 +131,7 @@ def _run(kind: str, arguments: argparse.Namespace, terminal: Terminal) -> int:
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror}") from None
     if snapshot.kind != kind:
-        raise CommandError(f"{path}: a database of an {snapshot.kind}; see: objstore-{snapshot.kind}-info")
+        raise CommandError(f"{path}: this is a database of type {snapshot.kind}; see: objstore-{snapshot.kind}-info")
     found = _placed(path, snapshot, None if arguments.stat_only else arguments.swift_dir, arguments.stat_only)
     if arguments.json:
         terminal.say(json.dumps(_as_json(found, arguments.drop_prefixes), indent=2))
@@ -144,9 +156,9 @@ def _placed(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only
         raise CommandError(*map(str, error.problems)) from None
     digest = cluster.secrets.digest(*snapshot.names)
     partition = partition_of(digest, 32 - ring.part_power)
-    problems = [] if path.parent.name == digest.hex() else [f"its name hashes to {digest.hex()}"]
+    problems = [] if path.parent.name == digest.hex() else [f"the file is misplaced: its name hashes to {digest.hex()}"]
     if len(path.parents) > 2 and path.parents[2].name != str(partition):
-        problems.append(f"it belongs into partition {partition}")
+        problems.append(f"the file belongs in partition {partition}")
     placed = get_nodes.placed(snapshot.names, partition, digest.hex(), snapshot.kind, 0, ring)
     return Found(path, snapshot, cluster.policies, placed, tuple(problems))
 

@@ -21,22 +21,24 @@ from objstore.ring.model import Ring
 
 _EXAMPLE = """\
 example:
-  objstore-dispersion-populate /etc/swift/dispersion.conf      then, as often as you like: objstore-dispersion-report
+  objstore-dispersion-populate /etc/swift/dispersion.conf      then run, as often as needed: objstore-dispersion-report
 
-Exit codes: 0 all are there; 1 some could not be made; 78 the configuration or the rings cannot be used.
+Exit codes: 0 all samples exist; 1 some could not be created; 78 the configuration or the rings cannot be used.
 """
 _PROGRESS_S = 1.0
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = tool_parser(
-        "objstore-dispersion-populate", "Put samples on partitions, for a dispersion report.", _EXAMPLE
+        "objstore-dispersion-populate", "Create sample containers and objects for the dispersion report.", _EXAMPLE
     )
     add_arguments(parser)
     parser.add_argument(
-        "--container-suffix-start", type=int, default=0, metavar="N", help="first container's number (0)"
+        "--container-suffix-start", type=int, default=0, metavar="N", help="number of the first container (default: 0)"
     )
-    parser.add_argument("--object-suffix-start", type=int, default=0, metavar="N", help="first object's number (0)")
+    parser.add_argument(
+        "--object-suffix-start", type=int, default=0, metavar="N", help="number of the first object (default: 0)"
+    )
     parser.add_argument("--no-overlap", action="store_true", help="only add to partitions that have no sample yet")
     return parser
 

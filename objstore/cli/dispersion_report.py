@@ -31,8 +31,8 @@ examples:
   objstore-dispersion-report /etc/swift/dispersion.conf -j
   objstore-dispersion-report -P silver --object-only -p
 
-Exit codes: 0 every copy is where it belongs; 1 some are not, or there are no samples (populate first); 78 the
-configuration or the rings cannot be used.
+Exit codes: 0 all replicas are in place; 1 some are missing, or there are no samples (run objstore-dispersion-populate
+first); 78 the configuration or the rings cannot be used.
 """
 ANSWER_TIMEOUT_S = 15.0
 _WORDS = ("zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
@@ -81,11 +81,13 @@ class Dispersion:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-dispersion-report", "How many copies are where the rings say, by samples.", _EXAMPLE)
+    parser = tool_parser(
+        "objstore-dispersion-report", "Report how many replicas of the samples are on their primary drives.", _EXAMPLE
+    )
     add_arguments(parser)
-    parser.add_argument("-d", "--debug", action="store_true", help="every copy that was not found, and where")
-    parser.add_argument("-j", "--dump-json", "--json", action="store_true", help="for a script")
-    parser.add_argument("-p", "--partitions", action="store_true", help="the partitions that lack copies")
+    parser.add_argument("-d", "--debug", action="store_true", help="list each missing replica and its location")
+    parser.add_argument("-j", "--dump-json", "--json", action="store_true", help="print JSON")
+    parser.add_argument("-p", "--partitions", action="store_true", help="list the partitions with missing replicas")
     return parser
 
 
@@ -105,7 +107,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         for text in each.errors if arguments.debug else ():
             terminal.complain(f"ERROR: {text}")
         if not each.samples:
-            terminal.complain(f"{each.kind}: there are no samples; make some: objstore-dispersion-populate")
+            terminal.complain(f"{each.kind}: there are no samples; create them with: objstore-dispersion-populate")
     return OK if all(each.is_whole for each in reports) else FAILED
 
 

@@ -40,12 +40,16 @@ class Setup:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("conf", nargs="?", type=Path, default=DEFAULT_CONF, help=f"({DEFAULT_CONF})")
+    parser.add_argument(
+        "conf", nargs="?", type=Path, default=DEFAULT_CONF, help=f"configuration file (default: {DEFAULT_CONF})"
+    )
     only = parser.add_mutually_exclusive_group()
-    only.add_argument("--container-only", action="store_true", help="nothing about objects")
-    only.add_argument("--object-only", action="store_true", help="nothing about containers")
-    parser.add_argument("-P", "--policy-name", metavar="NAME", help="objects of this policy only (of all)")
-    parser.add_argument("--insecure", action="store_true", help="do not check the proxy's certificate")
+    only.add_argument("--container-only", action="store_true", help="skip objects")
+    only.add_argument("--object-only", action="store_true", help="skip containers")
+    parser.add_argument(
+        "-P", "--policy-name", metavar="NAME", help="only objects of this policy (default: all policies)"
+    )
+    parser.add_argument("--insecure", action="store_true", help="do not verify the proxy's certificate")
 
 
 def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_deprecated: bool) -> Setup:

@@ -30,14 +30,17 @@ example:
   objstore doctor ~/cluster
   objstore doctor --conf /etc/swift --json
 
-Writes one small file on every disk and removes it. Exit code 0: nothing is wrong; 1: findings; 78: no cluster.
+The check writes one small file to every drive and removes it again.
+Exit codes: 0 no problems found; 1 problems found; 78 no cluster in DIR.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory")
-    parser.add_argument("--conf", metavar="DIR", type=Path, help="this machine's configuration, e.g. /etc/swift")
-    parser.add_argument("--json", action="store_true", help="one JSON object")
+    parser.add_argument(
+        "--conf", metavar="DIR", type=Path, help="this node's configuration directory, such as /etc/swift"
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -49,7 +52,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     else:
         directory = directory_of(arguments)
         if not directory.exists:
-            raise CommandError(f"{directory.root}: no cluster here; make one with: objstore up {directory.root}")
+            raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
         findings, allowed, clock = of_directory(directory)
         rsync = admitted_to_rsync(directory)
     if arguments.json:
@@ -58,14 +61,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         terminal.say(json.dumps(said, indent=2))
     else:
         if allowed:
-            terminal.say(f"storage servers admit: {' '.join(allowed)}, and this machine")
+            terminal.say(f"storage servers admit: {' '.join(allowed)}, and this node")
         if rsync:
             terminal.say(f"rsync admits: {' '.join(rsync)}")
         terminal.say(clock)
         for each in findings:
             terminal.say(f"{each.what}: {each.text}; {each.fix}")
         if not findings:
-            terminal.say("nothing is wrong")
+            terminal.say("no problems found")
     return FAILED if findings else OK
 
 
@@ -127,4 +130,4 @@ def _of_servers(servers: list[ServerFile], is_running: bool | None) -> list[Find
 
 def _of_configuration(problems: Iterable[str]) -> list[Finding]:
     """One line each already says what was expected where."""
-    return [Finding("configuration", line, "edit it, then: objstore config check") for line in problems]
+    return [Finding("configuration", line, "correct the file, then run: objstore config check") for line in problems]

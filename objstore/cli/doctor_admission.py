@@ -25,7 +25,7 @@ def of_admission(servers: Sequence[ServerFile]) -> Iterator[Finding]:
         more = f" and {len(open_ones) - 3} more" if len(open_ones) > 3 else ""
         yield Finding(
             "admission",
-            f"everybody who reaches them may read and write the storage servers: {where}{more}",
+            f"any host that can reach these storage servers can read and write their data: {where}{more}",
             "set admit = rings in [DEFAULT] of their files, and admit_hosts = ADDRESS … for proxies outside the rings",
         )
 

@@ -40,14 +40,14 @@ def of_clock(
     pause: Callable[[float], None] = time.sleep,
 ) -> Iterator[Finding]:
     """Against nothing remote: whether the clock can be right, and whether it steps while it is watched."""
-    fix = "have it set by chrony or systemd-timesyncd"
+    fix = "synchronize it with chrony or systemd-timesyncd"
     wall_s, monotonic_s = wall(), monotonic()
     if wall_s < EPOCH_MIN_S:
-        yield Finding("clock", f"the clock says {time.strftime('%Y-%m-%d', time.gmtime(wall_s))}", fix)
+        yield Finding("clock", f"the clock shows {time.strftime('%Y-%m-%d', time.gmtime(wall_s))}", fix)
     pause(CLOCK_WATCHED_S)
     step_s = (wall() - wall_s) - (monotonic() - monotonic_s)
     if abs(step_s) > CLOCK_STEP_MAX_S:
-        yield Finding("clock", f"the clock stepped by {step_s:.1f} s while it was watched", fix)
+        yield Finding("clock", f"the clock stepped by {step_s:.1f} s during the check", fix)
 
 
 def of_limits(limits: Callable[[int], tuple[int, int]] = resource.getrlimit) -> Iterator[Finding]:
@@ -56,13 +56,15 @@ def of_limits(limits: Callable[[int], tuple[int, int]] = resource.getrlimit) -> 
         yield Finding(
             "limits",
             f"at most {hard} files may be open, expected {FILES_MIN} or more",
-            f"LimitNOFILE={FILES_MIN * 4} in the unit, or ulimit -Hn {FILES_MIN * 4} before the start",
+            f"set LimitNOFILE={FILES_MIN * 4} in the systemd unit, or run ulimit -Hn {FILES_MIN * 4} before starting",
         )
 
 
 def of_rsync(servers: Sequence[ServerFile], which: Callable[[str], str | None] = shutil.which) -> Iterator[Finding]:
     if any(server.node != PROXY_NODE for server in servers) and which("rsync") is None:
-        yield Finding("rsync", "rsync is not installed: replication goes in-band", "apt install rsync, and restart")
+        yield Finding(
+            "rsync", "rsync is not installed, so replication uses ssync", "run apt install rsync, then restart"
+        )
 
 
 def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
@@ -75,7 +77,9 @@ def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
             except OSError:
                 continue  # Said by whoever reads it.
             if mode & 0o027:
-                yield Finding("secrets", f"{file} has secrets and mode {mode:04o}", f"chmod {mode & 0o750:o} {file}")
+                yield Finding(
+                    "secrets", f"{file} contains secrets but has mode {mode:04o}", f"chmod {mode & 0o750:o} {file}"
+                )
 
 
 def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
@@ -94,7 +98,7 @@ def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
                 yield Finding(
                     "rings",
                     f"{directory / name} {how} {source / name}",
-                    f"copy the right one over the other: cp {source / name} {directory / name}",
+                    f"copy the correct file over the other: cp {source / name} {directory / name}",
                 )
 
 
@@ -105,19 +109,21 @@ def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator
         is_answered = _answers(server.address)
         if is_running and not is_answered:
             yield Finding(
-                "ports", f"{server.role}{_of(server)} does not answer at {shown(server.address)}", "objstore status DIR"
+                "ports",
+                f"{server.role}{_of(server)} does not respond at {shown(server.address)}",
+                "objstore status DIR",
             )
         elif is_running is False and not is_free(server.address):
             yield Finding(
                 "ports",
-                f"{server.origin}: {shown(server.address)} is taken, or no address of this machine",
-                f"see who it is: ss -ltnp 'sport = :{server.address[1]}'",
+                f"{server.origin}: {shown(server.address)} is in use, or is not an address of this node",
+                f"find the process with: ss -ltnp 'sport = :{server.address[1]}'",
             )
         elif is_running is None and not is_answered and not is_free(server.address):
             yield Finding(
                 "ports",
                 f"{server.origin}: {shown(server.address)} cannot be listened on",
-                "set bind_ip to an address of this machine: ip addr",
+                "set bind_ip to an address of this node, as listed by: ip addr",
             )
 
 

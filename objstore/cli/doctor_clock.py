@@ -18,7 +18,7 @@ from objstore.runtime.clock_sync import is_synchronized
 _ASK_S = 2.0
 _JITTER_S = 1.0
 _TIME = Question("/recon/time")
-_KEPT = {True: "set by NTP", False: "set by nobody (install chrony)", None: "set by whom the kernel does not say"}
+_KEPT = {True: "synchronized by NTP", False: "not synchronized (install chrony)", None: "synchronization state unknown"}
 
 
 def shown(servers: Sequence[ServerFile], now: Callable[[], float] = time.time) -> str:
@@ -26,7 +26,7 @@ def shown(servers: Sequence[ServerFile], now: Callable[[], float] = time.time) -
     text = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(now()))
     skew_s = _skew_s(servers)
     refusal = f"; S3 clients whose clocks are {skew_s} s off are refused (RequestTimeTooSkewed)" if skew_s else ""
-    return f"the clock says {text}, {_KEPT[is_synchronized()]}{refusal}"
+    return f"the clock shows {text}, {_KEPT[is_synchronized()]}{refusal}"
 
 
 def _skew_s(servers: Sequence[ServerFile]) -> int:
@@ -59,7 +59,7 @@ def of_other_clocks(
         side = "ahead of" if seconds > 0 else "behind"
         yield Finding(
             "clock",
-            f"the clock of {ip} is {abs(seconds):.0f} s {side} this one: the newer of two writes may lose, and a "
-            "node may refuse S3 clients that another one serves",
-            "have both set by chrony or systemd-timesyncd",
+            f"the clock of {ip} is {abs(seconds):.0f} s {side} this node's: the newer of two writes may be lost, "
+            "and one node may reject S3 clients that another accepts",
+            "synchronize both with chrony or systemd-timesyncd",
         )

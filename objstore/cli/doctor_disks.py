@@ -39,11 +39,11 @@ def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> I
         try:
             os.listdir(root)
         except OSError as error:
-            yield Finding("disks", f"{root}: {error.strerror}", f"make it, or set devices: mkdir -p {root}")
+            yield Finding("disks", f"{root}: {error.strerror}", f"correct the devices setting, or run: mkdir -p {root}")
             continue
         drives = [(root / path.name, server) for server in sharing for path in drive_paths(server)]
         if not drives:
-            yield Finding("disks", f"{root}: no disk is mounted there", f"mount one at {root}/NAME")
+            yield Finding("disks", f"{root}: no drive is mounted there", f"mount one at {root}/NAME")
         for path, server in drives:
             by_path.setdefault(path, []).append(server)
     asked = {path: partial(_listed, path, users) for path, users in sorted(by_path.items())}
@@ -53,7 +53,7 @@ def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> I
             yield from answers[path]
         else:
             yield Finding(
-                "disks", f"{path}: does not answer within {deadline_s:g} s", "look at dmesg; replace the disk"
+                "disks", f"{path}: does not respond within {deadline_s:g} s", "check dmesg and replace the drive"
             )
 
 
@@ -71,22 +71,26 @@ def of_disk(
     """path: of a device's directory."""
     fs = fs or Fs()
     if mount_check and not os.path.ismount(path):
-        yield Finding("disks", f"{path}: nothing is mounted there", f"mount {path}, or mount_check = no")
+        yield Finding("disks", f"{path}: nothing is mounted there", f"mount {path}, or set mount_check = no")
         return
     try:
         free, size = fs.free_space(str(path))
         if size and free / size < FREE_MIN:
-            yield Finding("space", f"{path}: {free / size:.1%} is free", "add drives, or delete what is not needed")
+            yield Finding(
+                "space", f"{path}: {free / size:.1%} is free", "add drives, or delete data that is not needed"
+            )
         yield from _tried(path, fs)
         ahead_s, name = _newest_ahead(path, now())
     except OSError as error:
-        yield Finding("disks", f"{path}: cannot be used ({error.strerror})", "look at dmesg, owner and mode")
+        yield Finding(
+            "disks", f"{path}: cannot be used ({error.strerror})", "check dmesg and the directory's owner and mode"
+        )
         return
     if ahead_s > AHEAD_MAX_S:
         yield Finding(
             "timestamps",
             f"{path}: {name} is {ahead_s:.0f} s in the future",
-            "set the clock; later writes lose until then",
+            "correct the clock; until that time, new writes to this object are superseded",
         )
 
 
@@ -98,7 +102,11 @@ def _tried(path: Path, fs: Fs) -> Iterator[Finding]:
         except OSError as error:
             if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM, errno.EINVAL):
                 raise
-            yield Finding("xattrs", f"{path}: keeps no extended attributes", "use ext4, xfs, or tmpfs of Linux 6.6")
+            yield Finding(
+                "xattrs",
+                f"{path}: the file system does not support extended attributes",
+                "use ext4, xfs, or tmpfs on Linux 6.6 or later",
+            )
         fs.write(fd, b"doctor")
         begin = time.monotonic()
         fs.sync(fd)
@@ -106,7 +114,7 @@ def _tried(path: Path, fs: Fs) -> Iterator[Finding]:
         took_s = time.monotonic() - begin
         if took_s > SYNC_MAX_S:
             yield Finding(
-                "fsync", f"{path}: fsync took {took_s:.1f} s", "look at dmesg and iostat -x: the disk is slow"
+                "fsync", f"{path}: fsync took {took_s:.1f} s", "the drive is slow, so check dmesg and iostat -x"
             )
     finally:
         os.close(fd)

@@ -27,7 +27,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     end = time.monotonic() + _PATIENCE_S
     while is_held(directory.run):
         if time.monotonic() > end:
-            raise CommandError(f"{directory.root}: supervisor {pid} did not end in {_PATIENCE_S:g} s", code=FAILED)
+            raise CommandError(f"{directory.root}: supervisor {pid} did not exit within {_PATIENCE_S:g} s", code=FAILED)
         time.sleep(_POLL_S)
     terminal.say(f"{directory.root}: stopped")
     return OK

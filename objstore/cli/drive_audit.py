@@ -32,7 +32,7 @@ examples:
   objstore-drive-audit /etc/swift/drive-audit.conf --dry-run --json
 
 crontab: */10 * * * * root objstore-drive-audit /etc/swift/drive-audit.conf
-Exit codes: 0 no bad disk; 1 bad disks, or something could not be read or unmounted; 78 CONF cannot be used.
+Exit codes: 0 no bad drives; 1 bad drives were found, or a read or an unmount failed; 78 CONF cannot be used.
 """
 UNMOUNT_WITHIN_S = 60.0
 _BLOCK = Path("/sys/class/block")
@@ -50,10 +50,12 @@ class Disk:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-drive-audit", "Unmount disks of which the kernel's log has errors.", _EXAMPLE)
-    parser.add_argument("conf", type=Path, metavar="CONF", help="with a section [drive-audit]; see etc/")
-    parser.add_argument("--dry-run", action="store_true", help="unmount nothing, leave recon as it is")
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser = tool_parser("objstore-drive-audit", "Unmount drives that have errors in the kernel log.", _EXAMPLE)
+    parser.add_argument(
+        "conf", type=Path, metavar="CONF", help="an ini file with a [drive-audit] section; see the sample in etc/"
+    )
+    parser.add_argument("--dry-run", action="store_true", help="do not unmount drives or update the recon cache")
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -102,7 +104,7 @@ def count_errors(
     since = now - timedelta(minutes=settings.minutes)
     files = sorted(glob.glob(settings.log_file_pattern))
     if not files:
-        problems.append(f"{settings.log_file_pattern}: no log; see log_file_pattern")
+        problems.append(f"{settings.log_file_pattern}: no log file matches; check log_file_pattern")
     for file in files:
         try:
             for line in recent_lines(Path(file), since, now, booted):
@@ -132,7 +134,9 @@ def judge(
     if unmount is None or not bad:
         return []
     if len(bad) > max(1, len(disks) // 2):
-        return [f"{len(bad)} of {len(disks)} disks have errors: nothing is unmounted; look at controller and cables"]
+        return [
+            f"{len(bad)} of {len(disks)} drives have errors, so none was unmounted; check the controller and cables"
+        ]
     problems = []
     for disk in bad:
         why = unmount(disk.path)
@@ -162,7 +166,7 @@ def _tell_recon(directory: Path, disks: Sequence[Disk]) -> list[str]:
     try:
         recon.merge(recon.recon_file(directory, "drive"), entries)
     except OSError as error:
-        return [f"{directory}: the number of errors cannot be left there ({error.strerror})"]
+        return [f"{directory}: cannot write the error count to the recon cache ({error.strerror})"]
     return []
 
 

@@ -16,12 +16,12 @@ from objstore.client.place import Place
 
 EXAMPLE = """\
 example:
-  objstore expire photos/draft.jpg 7d             it deletes itself in seven days
-  objstore expire photos/draft.jpg 2027-01-31     or at that moment, UTC
+  objstore expire photos/draft.jpg 7d             delete the object in seven days
+  objstore expire photos/draft.jpg 2027-01-31     delete it on this date (UTC)
   objstore expire photos/draft.jpg never
 
-What else is known of the object stays.
-Exit code 0: done; 1: it could not be done.
+The object's other metadata is preserved.
+Exit codes: 0 success; 1 failure.
 """
 _NEVER = "never"
 _DELETE_AT = "x-delete-at"
@@ -50,6 +50,6 @@ def _expire(account: Account, where: Place, at_s: int | None, terminal: Terminal
     # A POST replaces them all.
     kept = {name: value for name, value in own_headers(headers).items() if name != _DELETE_AT}
     account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
-    when = "stays" if at_s is None else f"deletes itself at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
+    when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
     terminal.say(printable(f"{where} {when}"))
     return OK

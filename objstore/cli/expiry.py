@@ -8,7 +8,7 @@ from objstore.middleware.tempurl_link import parse_expiry
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
 _DURATION = re.compile(r"([1-9][0-9]{0,6})([smhdw])", re.ASCII)
-EXPECTED = "expected 30m, 12h, 7d, 2w, a date as 2027-01-31 or 2027-01-31T12:00:00Z, or Unix seconds"
+EXPECTED = "expected 30m, 12h, 7d, 2w, a date such as 2027-01-31 or 2027-01-31T12:00:00Z, or Unix seconds"
 
 
 def expiry(text: str, now_s: float) -> int:
@@ -18,5 +18,5 @@ def expiry(text: str, now_s: float) -> int:
     if found is None:
         raise ValueError(f"{text!r}: {EXPECTED}")
     if found <= now_s:
-        raise ValueError(f"{text!r}: that has passed; {EXPECTED}")
+        raise ValueError(f"{text!r}: this time is in the past; {EXPECTED}")
     return found

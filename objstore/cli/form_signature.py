@@ -25,32 +25,39 @@ example:
   objstore-form-signature /v1/AUTH_photos/inbox/ '' 104857600 10 7d KEY --html
   OBJSTORE_KEY=... objstore-form-signature /v1/AUTH_photos/inbox/ '' 104857600 10 1h -
 
-PATH is /v1/ACCOUNT/CONTAINER/PREFIX as text, not quoted; REDIRECT '' for none. The key is that of X-Account-Meta-
-Temp-Url-Key, or of the container's; - for the variable OBJSTORE_KEY, because others can see what processes are given.
-Exit codes: 0 done; 2 something cannot be signed.
+PATH is /v1/ACCOUNT/CONTAINER/PREFIX, not percent-encoded. Pass '' as REDIRECT for no redirect. KEY is the account's
+X-Account-Meta-Temp-Url-Key or the container's equivalent. Pass - to read it from the variable OBJSTORE_KEY, because
+other users can see a process's arguments.
+Exit codes: 0 success; 2 the arguments cannot be signed.
 """
 _DIGITS_AT_MOST = 18
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-form-signature", "Sign a form by which browsers upload files.", _EXAMPLE)
+    parser = tool_parser("objstore-form-signature", "Sign an HTML form for uploads from a browser.", _EXAMPLE)
     parser.add_argument("path", type=_path, metavar="PATH")
-    parser.add_argument("redirect", type=_redirect, metavar="REDIRECT", help="where the browser goes then")
-    parser.add_argument("max_file_size", type=_number, metavar="MAX_FILE_SIZE", help="bytes")
+    parser.add_argument(
+        "redirect", type=_redirect, metavar="REDIRECT", help="URL to which the browser is redirected after the upload"
+    )
+    parser.add_argument("max_file_size", type=_number, metavar="MAX_FILE_SIZE", help="in bytes")
     parser.add_argument("max_file_count", type=_number, metavar="MAX_FILE_COUNT")
-    parser.add_argument("life", metavar="WHEN", help="seconds from now; or 12h, 7d, a date in UTC")
+    parser.add_argument(
+        "life", metavar="WHEN", help="expiry: seconds from now, a duration such as 12h or 7d, or a date in UTC"
+    )
     parser.add_argument("key", metavar="KEY")
-    parser.add_argument("--digest", choices=sorted(DIGEST_BYTES), default="sha256", help="(%(default)s)")
+    parser.add_argument(
+        "--digest", choices=sorted(DIGEST_BYTES), default="sha256", help="signature algorithm (default: %(default)s)"
+    )
     shown = parser.add_mutually_exclusive_group()
     shown.add_argument("--html", action="store_true", help="print the whole form")
-    shown.add_argument("--json", action="store_true", help="print its fields as one JSON object")
+    shown.add_argument("--json", action="store_true", help="print the form's fields as one JSON object")
     return parser
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     key = terminal.environ.get("OBJSTORE_KEY", "") if arguments.key == "-" else arguments.key
     if not key:
-        raise CommandError("the key is empty; give KEY, or - and OBJSTORE_KEY in the environment", code=USAGE)
+        raise CommandError("the key is empty; pass KEY, or pass - and set OBJSTORE_KEY", code=USAGE)
     fields = {
         "redirect": arguments.redirect,
         "max_file_size": str(arguments.max_file_size),

@@ -32,7 +32,8 @@ examples:
   objstore-get-nodes /etc/swift/object.ring.gz -p 1234
   objstore-get-nodes -P silver AUTH_test photos cat.jpg
 
-swift.conf is looked for beside the ring file. Exit codes: 0; 2 wrong usage; 78 ring or swift.conf cannot be used.
+swift.conf is read from the ring file's directory.
+Exit codes: 0 success; 2 usage error; 78 the ring or swift.conf cannot be used.
 """
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
 
@@ -64,24 +65,24 @@ class Placed:
 
 def _parser() -> argparse.ArgumentParser:
     parser = tool_parser(
-        "objstore-get-nodes", "Where the copies of an account, container or object are, or would be.", _EXAMPLE
+        "objstore-get-nodes", "Show where the replicas of an account, container or object belong.", _EXAMPLE
     )
     parser.add_argument(
         "words", nargs="*", metavar="[RING] [ACCOUNT [CONTAINER [OBJECT]]]", help="or ACCOUNT/CONTAINER/OBJECT"
     )
-    parser.add_argument("-a", "--all", action="store_true", help="every handoff, not as many as there are primaries")
-    parser.add_argument("-p", "--partition", type=int, metavar="N", help="of this partition, without a name")
     parser.add_argument(
-        "-P", "--policy-name", metavar="NAME", help="the object ring of a policy; no RING is given then"
+        "-a", "--all", action="store_true", help="show all handoffs (default: as many as there are primaries)"
     )
+    parser.add_argument("-p", "--partition", type=int, metavar="N", help="look up this partition instead of a name")
+    parser.add_argument("-P", "--policy-name", metavar="NAME", help="use this policy's object ring instead of RING")
     parser.add_argument(
         "-d",
         "--swift-dir",
         type=Path,
         metavar="DIR",
-        help=f"with -P: where rings and swift.conf are ({DEFAULT_SWIFT_DIR})",
+        help=f"with -P: directory with the rings and swift.conf (default: {DEFAULT_SWIFT_DIR})",
     )
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -101,7 +102,7 @@ def _ring_file(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
     """(the ring, the words that are names)"""
     if arguments.policy_name is None:
         if not arguments.words:
-            raise CommandError("name a ring file, or a policy with -P; see --help", code=USAGE)
+            raise CommandError("specify a ring file, or a policy with -P; see --help", code=USAGE)
         ring = Path(arguments.words[0])
         if not ring.name.endswith(".ring.gz") and not ring.exists():
             raise CommandError(
@@ -201,7 +202,7 @@ def lines(placed: Placed) -> list[str]:
                 for node, mark in nodes
             ),
         ]
-    said += ["", "# With DEVICE as on that node, e.g. export DEVICE=/srv/node"]
+    said += ["", "# Set DEVICE to that node's devices directory, e.g. export DEVICE=/srv/node"]
     said += [
         f'ssh {node.address[0]} "ls -lah ${{DEVICE:-/srv/node}}/{node.name}/{placed.directory}"{mark and "  # Handoff"}'
         for node, mark in nodes

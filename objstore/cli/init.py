@@ -22,45 +22,74 @@ _DEFAULT = InitPlan()
 EXAMPLE = """\
 example:
   objstore init ~/cluster --nodes 6 --replicas 3 --policy gold:3 --policy silver:2
-  objstore init /var/lib/objstore --zone z1 --drives /srv/node/d1 /srv/node/d2      a node that others can join
+  objstore init /var/lib/objstore --zone z1 --drives /srv/node/d1 /srv/node/d2      create a node that others can join
 
-Nothing is overwritten: in a directory that has a cluster, init says so and changes nothing.
+If DIR already contains a cluster, init reports this and changes nothing.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_directory(parser)
     add_plan_arguments(parser)
-    node = parser.add_argument_group("one node of several machines, instead of all nodes on this one")
-    node.add_argument("--zone", default="", help="the failure domain of this machine: a word, as in z1")
-    node.add_argument("--drives", nargs="+", type=Path, metavar="PATH", help="its drives: directories, best mounts")
-    node.add_argument("--ip", default="", help="where other nodes reach it; needed when it has several addresses")
-    node.add_argument("--agent-port", type=int, default=AGENT_PORT, metavar="PORT", help="(%(default)s)")
-    node.add_argument("--weight", type=drive_weight, metavar="N", help="of each drive; else 1 per gigabyte of its size")
+    node = parser.add_argument_group("first node of a multi-machine cluster (instead of all nodes on this machine)")
+    node.add_argument("--zone", default="", help="this node's failure domain, a word such as z1")
+    node.add_argument(
+        "--drives",
+        nargs="+",
+        type=Path,
+        metavar="PATH",
+        help="this node's drives: directories, preferably mount points",
+    )
+    node.add_argument(
+        "--ip", default="", help="address at which other nodes reach this one; required if it has several"
+    )
+    node.add_argument(
+        "--agent-port",
+        type=int,
+        default=AGENT_PORT,
+        metavar="PORT",
+        help="port of the node's agent (default: %(default)s)",
+    )
+    node.add_argument("--weight", type=drive_weight, metavar="N", help="weight of each drive (default: 1 per gigabyte)")
 
 
 def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     """Options that describe a new cluster; on one that exists already they have no effect."""
     plan = parser.add_argument_group("a new cluster")
-    plan.add_argument("--nodes", type=int, default=_DEFAULT.nodes, help="storage nodes (%(default)s)")
-    plan.add_argument("--replicas", type=float, default=_DEFAULT.replicas, help="copies of everything (%(default)g)")
-    plan.add_argument("--part-power", type=int, default=_DEFAULT.part_power, help="2^N partitions (%(default)s)")
+    plan.add_argument(
+        "--nodes", type=int, default=_DEFAULT.nodes, help="number of storage nodes (default: %(default)s)"
+    )
+    plan.add_argument(
+        "--replicas", type=float, default=_DEFAULT.replicas, help="number of replicas (default: %(default)g)"
+    )
+    plan.add_argument(
+        "--part-power", type=int, default=_DEFAULT.part_power, help="use 2^N partitions (default: %(default)s)"
+    )
     plan.add_argument(
         "--bind",
         default="",
         metavar="IP",
-        help=f"where the proxy listens ({_DEFAULT.ip}; with --zone the node's)",
+        help=f"address of the proxy (default: {_DEFAULT.ip}, or the node's address with --zone)",
     )
-    plan.add_argument("--port", type=int, default=_DEFAULT.port, help="its port; 0: any free one (%(default)s)")
+    plan.add_argument(
+        "--port",
+        type=int,
+        default=_DEFAULT.port,
+        help="port of the proxy, or 0 for any free port (default: %(default)s)",
+    )
     plan.add_argument(
         "--proxy-workers",
         "--workers",
         default=_DEFAULT.proxy_workers,
         metavar="N",
-        help="its processes: a number, or auto for one per core (%(default)s)",
+        help="number of proxy processes, or auto for one per core (default: %(default)s)",
     )
     plan.add_argument(
-        "--node-port", type=int, default=_DEFAULT.base_port, metavar="PORT", help="first port of nodes (%(default)s)"
+        "--node-port",
+        type=int,
+        default=_DEFAULT.base_port,
+        metavar="PORT",
+        help="first port of the storage servers (default: %(default)s)",
     )
     plan.add_argument(
         "--policy",
@@ -83,20 +112,25 @@ def drive_weight(text: str) -> int:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = directory_of(arguments)
     if directory.exists:
-        terminal.say(f"{directory.root}: a cluster is here already; nothing was changed")
+        terminal.say(f"{directory.root}: already contains a cluster; nothing was changed")
         return OK
     if bool(arguments.zone) != bool(arguments.drives):
-        raise CommandError("--zone and --drives go together: they make a node that others can join", code=USAGE)
+        raise CommandError(
+            "--zone and --drives must be used together: they create a node that others can join", code=USAGE
+        )
     if arguments.weight is not None and not arguments.zone:
-        raise CommandError("--weight goes with --zone and --drives: drives in one directory weigh the same", code=USAGE)
+        raise CommandError(
+            "--weight requires --zone and --drives: in a single-machine cluster all drives have the same weight",
+            code=USAGE,
+        )
     if arguments.zone:
         return _make_first_node(directory, arguments, terminal)
     make(directory, arguments)
     terminal.say(
-        f"{directory.root}: a new cluster of {arguments.nodes} nodes; start it with: objstore up {directory.root}"
+        f"{directory.root}: created a cluster of {arguments.nodes} nodes; start it with: objstore up {directory.root}"
     )
     if terminal.shows_secrets:
-        terminal.say(f"its first user's key can be shown with: objstore user key {directory.root} admin:admin")
+        terminal.say(f"show the first user's key with: objstore user key {directory.root} admin:admin")
     return OK
 
 
@@ -109,8 +143,8 @@ def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace,
     except (InitError, DriveError, MembersError) as error:
         raise CommandError(str(error)) from None
     address = shown((ip, arguments.agent_port))
-    terminal.say(f"{directory.root}: the first node of a cluster, n1 in zone {arguments.zone}")
-    terminal.say("start it, and then on the next machine (the token is good once, within an hour):")
+    terminal.say(f"{directory.root}: created the first node of a cluster, n1 in zone {arguments.zone}")
+    terminal.say("start it, then run join on the next machine (the token is valid for one use within an hour):")
     terminal.say(f"  objstore up {directory.root}")
     terminal.say(f"  objstore join {address} --token {token.text()} --zone z2 --drives PATH ...")
     return OK
@@ -121,8 +155,8 @@ def _own_address() -> str:
     loopback = ("127.", "::1", "fe80:")
     addresses = sorted(address for address in local_addresses() if not address.startswith(loopback))
     if len(addresses) != 1:
-        some = f"this machine has {', '.join(addresses)}" if addresses else "this machine has none but loopback"
-        raise CommandError(f"--ip is needed, the address by which other nodes reach this one: {some}", code=USAGE)
+        some = f"this machine has {', '.join(addresses)}" if addresses else "this machine has only loopback addresses"
+        raise CommandError(f"--ip is needed to set the address at which other nodes reach this one: {some}", code=USAGE)
     return addresses[0]
 
 

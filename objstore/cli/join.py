@@ -27,38 +27,62 @@ EXAMPLE = """\
 example:
   objstore join 10.0.0.1:6199 --token objstore-join-... --zone z2 --drives /srv/node/d1 /srv/node/d2
 
-The token comes from `objstore init --zone` or `objstore node token` on a node of the cluster; it is good once, within
-an hour. It may stand in the environment as OBJSTORE_JOIN_TOKEN instead, where ps does not show it. A join that breaks
-off after the token was used goes on when the same command is run again.
-Exit codes: 0 this is a node; 1 the cluster said no or does not answer; 78 this machine or a drive cannot be used.
+Get the token from `objstore init --zone` or `objstore node token` on a node of the cluster. It is valid for one use
+within an hour. To hide it from ps, set OBJSTORE_JOIN_TOKEN instead of passing --token. If a join is interrupted after
+the token was used, run the same command again to resume.
+Exit codes: 0 joined; 1 the cluster refused or did not respond; 78 this machine or a drive cannot be used.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("address", metavar="HOST:PORT", help="of the agent that gave the token")
-    parser.add_argument("--token", default="", help="what that node printed")
-    parser.add_argument("--zone", required=True, help="the failure domain of this machine: a word, as in z2")
-    parser.add_argument("--drives", required=True, nargs="+", type=Path, metavar="PATH", help="directories")
-    parser.add_argument("--dir", type=Path, default=DIRECTORY, metavar="DIR", help="configuration (%(default)s)")
+    parser.add_argument("address", metavar="HOST:PORT", help="address of the agent that issued the token")
+    parser.add_argument("--token", default="", help="the join token")
+    parser.add_argument("--zone", required=True, help="this node's failure domain, a word such as z2")
     parser.add_argument(
-        "--weight", type=drive_weight, metavar="N", help="of each drive; else 1 per gigabyte of its size"
+        "--drives", required=True, nargs="+", type=Path, metavar="PATH", help="this node's drives, as directories"
     )
-    parser.add_argument("--ip", default="", help="of this machine; else the one that reaches HOST")
-    parser.add_argument("--name", default="", help="of this node; else the next free of n1, n2, ...")
-    parser.add_argument("--agent-port", type=int, default=AGENT_PORT, metavar="PORT", help="(%(default)s)")
-    parser.add_argument("--node-port", type=int, default=6200, metavar="PORT", help="its servers' first (%(default)s)")
-    parser.add_argument("--bind", default="", metavar="IP", help="where the proxy listens; else the node's address")
-    parser.add_argument("--port", type=int, default=8080, help="its port; 0: any free one (%(default)s)")
-    parser.add_argument("--proxy-workers", default="2", metavar="N", help="its processes (%(default)s)")
-    parser.add_argument("--no-proxy", action="store_true", help="storage only: clients use the proxies of other nodes")
-    parser.add_argument("--up", action=argparse.BooleanOptionalAction, default=True, help="start it then")
-    parser.add_argument("--detach", action="store_true", help="start it in the background")
+    parser.add_argument(
+        "--dir", type=Path, default=DIRECTORY, metavar="DIR", help="configuration directory (default: %(default)s)"
+    )
+    parser.add_argument(
+        "--weight", type=drive_weight, metavar="N", help="weight of each drive (default: 1 per gigabyte)"
+    )
+    parser.add_argument("--ip", default="", help="address of this node (default: the one that reaches HOST)")
+    parser.add_argument("--name", default="", help="name of this node (default: the first unused of n1, n2, ...)")
+    parser.add_argument(
+        "--agent-port",
+        type=int,
+        default=AGENT_PORT,
+        metavar="PORT",
+        help="port of the node's agent (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--node-port",
+        type=int,
+        default=6200,
+        metavar="PORT",
+        help="first port of the storage servers (default: %(default)s)",
+    )
+    parser.add_argument("--bind", default="", metavar="IP", help="address of the proxy (default: the node's address)")
+    parser.add_argument(
+        "--port", type=int, default=8080, help="port of the proxy, or 0 for any free port (default: %(default)s)"
+    )
+    parser.add_argument(
+        "--proxy-workers", default="2", metavar="N", help="number of proxy processes (default: %(default)s)"
+    )
+    parser.add_argument(
+        "--no-proxy", action="store_true", help="run storage servers only; clients use the proxies of other nodes"
+    )
+    parser.add_argument(
+        "--up", action=argparse.BooleanOptionalAction, default=True, help="start the node after joining"
+    )
+    parser.add_argument("--detach", action="store_true", help="start the node in the background")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = ClusterDirectory(arguments.dir.expanduser().resolve())
     if directory.exists:
-        raise CommandError(f"{directory.root}: a node is here already; start it with: objstore up {directory.root}")
+        raise CommandError(f"{directory.root}: already contains a node; start it with: objstore up {directory.root}")
     try:
         plan, token = _plan(arguments), _token(arguments, directory, terminal)
         node = join(directory, plan, token, Fs(), terminal.say)

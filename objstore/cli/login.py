@@ -28,22 +28,30 @@ from objstore.cluster.servers import read_server
 from objstore.runtime.fs import Fs
 
 _NOWHERE = (
-    "which cluster? Give one of:",
-    "  --cluster DIR                                  of objstore up, on this machine (or OBJSTORE_CLUSTER)",
-    "  --auth URL --user ACCOUNT:USER --key KEY       any other (or ST_AUTH, ST_USER, ST_KEY)",
-    "  OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME in the environment: with Keystone",
+    "no cluster was specified; use one of:",
+    "  --cluster DIR                                  a local cluster of objstore up (or OBJSTORE_CLUSTER)",
+    "  --auth URL --user ACCOUNT:USER --key KEY       any other cluster (or ST_AUTH, ST_USER, ST_KEY)",
+    "  OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME in the environment, for Keystone",
 )
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_argument_group("which cluster")
-    group.add_argument("--cluster", metavar="DIR", type=Path, help="directory of objstore up (OBJSTORE_CLUSTER)")
-    group.add_argument("--auth", metavar="URL", help="where tokens are given (ST_AUTH)")
-    group.add_argument("--user", metavar="ACCOUNT:USER", help="(ST_USER; with --cluster: its first user)")
-    group.add_argument("--key", help="others on this machine can see it among the processes: better ST_KEY")
-    group.add_argument("--account", metavar="NAME", help="another account than the user's own, AUTH_photos")
-    group.add_argument("--cacert", metavar="FILE", help="believe these certificates, in PEM (OS_CACERT)")
-    group.add_argument("--insecure", action="store_true", help="do not check the cluster's certificate")
+    group = parser.add_argument_group("cluster and credentials")
+    group.add_argument(
+        "--cluster", metavar="DIR", type=Path, help="directory of a local cluster (default: $OBJSTORE_CLUSTER)"
+    )
+    group.add_argument("--auth", metavar="URL", help="authentication URL (default: $ST_AUTH)")
+    group.add_argument(
+        "--user", metavar="ACCOUNT:USER", help="user name (default: $ST_USER, or the first user with --cluster)"
+    )
+    group.add_argument(
+        "--key", help="the user's key; prefer $ST_KEY, because other users can see a process's arguments"
+    )
+    group.add_argument(
+        "--account", metavar="NAME", help="use this account instead of the user's own, such as AUTH_photos"
+    )
+    group.add_argument("--cacert", metavar="FILE", help="trust the certificates in this PEM file (default: $OS_CACERT)")
+    group.add_argument("--insecure", action="store_true", help="do not verify the cluster's certificate")
 
 
 def account_of(arguments: argparse.Namespace, terminal: Terminal) -> Account:
@@ -88,7 +96,7 @@ def of_openstack(environ: Mapping[str, str]) -> Login | None:
 def _of_directory(directory: ClusterDirectory, arguments: argparse.Namespace) -> tuple[Login, str]:
     """The user's key is read from the cluster's own file, by whoever may read that."""
     if not directory.exists:
-        raise CommandError(f"{directory.root}: no cluster here; make one with: objstore up {directory.root}")
+        raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
     if not directory.has_proxy:
         raise CommandError(f"{directory.root}: this node has no proxy; give --auth, --user and --key", code=USAGE)
     server = read_server(directory.proxy_conf, "proxy-server", "-")
@@ -96,7 +104,7 @@ def _of_directory(directory: ClusterDirectory, arguments: argparse.Namespace) ->
     found = next((user for user in users if arguments.user in (None, user.identity)), None)
     if found is None:
         known = ", ".join(user.identity for user in users) or "none"
-        raise CommandError(f"{directory.root}: no user {arguments.user or ''}; there are: {known}", code=FAILED)
+        raise CommandError(f"{directory.root}: no user {arguments.user or ''}; known users: {known}", code=FAILED)
     login = PasswordV1(f"{endpoint(server)}/auth/v1.0", found.identity, arguments.key or found.key)
     return login, server.settings.cert_file
 

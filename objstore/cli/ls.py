@@ -16,25 +16,27 @@ from objstore.http.status import HTTPStatus
 
 EXAMPLE = """\
 example:
-  objstore ls                                    containers
-  objstore ls photos                             of one container; what is below a slash is one line
-  objstore ls -l objstore:photos/2026/           with sizes and times; objstore: may be left out here
-  objstore ls -R photos --json                   every object, one JSON object per line
-  objstore ls photos --prefix 2026-              whatever begins like this
+  objstore ls                                    list the containers
+  objstore ls photos                             list a container, grouping names at the first slash
+  objstore ls -l objstore:photos/2026/           show sizes and times; the objstore: prefix is optional
+  objstore ls -R photos --json                   list all objects, one JSON object per line
+  objstore ls photos --prefix 2026-              list only the names with this prefix
 
-Exit code 0: listed, perhaps nothing; 1: no such container or object, or the cluster says no.
+Exit codes: 0 success, even if the listing is empty; 1 no such container or object, or the request was refused.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, nargs="?", default=Place(), metavar="[objstore:]CONTAINER[/NAME]")
-    parser.add_argument("-l", "--long", action="store_true", help="size, time and content type in front of names")
-    parser.add_argument("-h", "--human", action="store_true", help="sizes as 1.5K, 20M")
-    parser.add_argument("-R", "--recursive", action="store_true", help="everything below, not rolled up")
-    parser.add_argument("--prefix", help="only names below NAME that begin like this")
-    parser.add_argument("--delimiter", default="/", help="where names are rolled up (%(default)s)")
-    parser.add_argument("--json", action="store_true", help="a JSON object per line")
-    parser.add_argument("--help", action="help", help="show this help and end")
+    parser.add_argument("-l", "--long", action="store_true", help="show size, time and content type before each name")
+    parser.add_argument("-h", "--human", action="store_true", help="show sizes with units, such as 1.5K or 20M")
+    parser.add_argument(
+        "-R", "--recursive", action="store_true", help="list all objects instead of grouping them by the delimiter"
+    )
+    parser.add_argument("--prefix", help="only names below NAME that start with this prefix")
+    parser.add_argument("--delimiter", default="/", help="character at which names are grouped (default: %(default)s)")
+    parser.add_argument("--json", action="store_true", help="print one JSON object per line")
+    parser.add_argument("--help", action="help", help="show this help and exit")
     add_login(parser)
 
 
@@ -58,9 +60,7 @@ def _list(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
         is_any = True
         terminal.stdout.write(_line(row, arguments, is_container=not where.container) + "\n")
     if not is_any and where.name and not where.is_directory:
-        raise CommandError(
-            f"{printable(str(where))}: nothing has this name, or begins with it and a slash", code=FAILED
-        )
+        raise CommandError(f"{printable(str(where))}: no such object or folder", code=FAILED)
     return OK
 
 

@@ -19,35 +19,35 @@ from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.saved_text import NotThisText
 
 COMMANDS = {
-    "up": "start a cluster in a directory (made when it is not there) and stay until Ctrl-C",
-    "init": "make a cluster's directory without starting it",
-    "join": "make this machine a node of a cluster, by a token of one of its nodes",
-    "status": "say how a running cluster is: one verdict with its reasons, its processes and daemons",
-    "doctor": "look for what is wrong with a machine, its disks and configuration, and say how to mend it",
+    "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
+    "init": "create a cluster's directory without starting it",
+    "join": "add this machine to a cluster as a node, using a join token",
+    "status": "show the health of a running cluster, its processes and its daemons",
+    "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
     "down": "stop a running cluster",
-    "user": "list, add and remove users, change and show keys",
-    "node": "hold one storage node down and start it again; move its data away and take it out of the rings",
-    "drive": "add, drain, replace and remove drives, after showing what that moves",
-    "ring": "show the rings, go on with what could not move at once, take over what was done by hand",
+    "user": "list, add and remove users; change and show their keys",
+    "node": "stop, start, drain or remove a node; issue join tokens",
+    "drive": "add, drain, replace and remove drives, after showing which data will move",
+    "ring": "show the rings, continue or pause a change, or distribute manual edits",
     "config": "check every configuration file of a cluster",
-    "ls": "list containers, or what is in one",
+    "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
-    "rm": "delete objects, or containers with all that is in them",
-    "stat": "show what is known of an account, a container or an object",
-    "versions": "list the versions of an object that its container keeps, and restore one",
-    "expire": "have an object delete itself at some moment, or never",
+    "rm": "delete objects, or containers with all their contents",
+    "stat": "show the metadata of an account, a container or an object",
+    "versions": "list the versions of an object, or restore one",
+    "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
-    "temp-url": "make a link that lets whoever has it read or write an object until it expires",
-    "access": "say who may do what to a container or an object, and which rule decides",
-    "share": "let other users, or everybody, read or write a container; list and revoke that",
+    "temp-url": "create a signed URL that allows reading or writing an object until it expires",
+    "access": "show a user's permissions on a container or an object, and the rule behind each",
+    "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h means something else: they have --help alone."""
 _EPILOG = """\
 example:
-  objstore up ~/cluster            a cluster of four nodes, three replicas, in the foreground
-  objstore up ~/cluster --detach   the same in the background; then: objstore status ~/cluster
+  objstore up ~/cluster            run a cluster of four nodes with three replicas in the foreground
+  objstore up ~/cluster --detach   run it in the background; check it with: objstore status ~/cluster
 """
 
 

@@ -19,11 +19,12 @@ from objstore.ring.fileformat import RingFileError
 
 EXAMPLE = """\
 example:
-  objstore metrics ~/cluster >> /etc/prometheus/prometheus.yml      where that has no scrape_configs yet
+  objstore metrics ~/cluster >> /etc/prometheus/prometheus.yml      if that file has no scrape_configs yet
   objstore metrics --conf /etc/swift --proxy 10.0.0.8:8080 --proxy 10.0.0.9:8080
 
-What is printed holds the token that opens /metrics of every proxy. Proxies stand in no ring: the one of DIR is found,
-others are named by --proxy. Run it again when nodes have come or gone.
+The output contains the token that grants access to /metrics on every proxy. Proxies are not listed in the rings, so
+only the proxy in DIR is found automatically; add others with --proxy. Run the command again after adding or removing
+nodes.
 """
 
 
@@ -32,7 +33,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--conf", metavar="DIR", type=Path, help="a directory with swift.conf and rings, e.g. /etc/swift"
     )
-    parser.add_argument("--proxy", metavar="[https://]HOST:PORT", action="append", default=[], help="a further proxy")
+    parser.add_argument(
+        "--proxy",
+        metavar="[https://]HOST:PORT",
+        action="append",
+        default=[],
+        help="an additional proxy (may be repeated)",
+    )
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:

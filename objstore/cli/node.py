@@ -12,17 +12,18 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 
 EXAMPLE = """\
 example:
-  objstore node stop ~/cluster n2 --kill     its processes die by SIGKILL; nothing starts them again
+  objstore node stop ~/cluster n2 --kill     kill the node's processes and keep them stopped
   objstore node start ~/cluster n2
-  objstore node drain ~/cluster n2           its partitions go to others; then, when it is empty:
+  objstore node drain ~/cluster n2           move its partitions to other nodes; when it is empty:
   objstore node remove ~/cluster n2
-  objstore node remove ~/cluster n2 --lost   it is gone for good: its partitions are copied from the others
-  objstore node token ~/cluster              a token with which one more machine may join, once, within an hour
-  objstore node holder ~/cluster             this node holds the ring builders from now on
-  objstore node rotate-key ~/cluster         all nodes sign with another key, after one of them was stolen and removed
-  objstore node token https://storage.example.com:8090    from any machine, by the console's address
+  objstore node remove ~/cluster n2 --lost   remove a lost node and restore its partitions from other replicas
+  objstore node token ~/cluster              issue a join token, valid for one use within an hour
+  objstore node holder ~/cluster             make this node the ring coordinator, which keeps the ring builders
+  objstore node rotate-key ~/cluster         replace the cluster key, for example after removing a stolen node
+  objstore node token https://storage.example.com:8090    work remotely, through the console
 
-drain and remove show their plan first. Exit code 0: done; 1: refused or failed; 2: --yes is needed; 78: no cluster.
+drain and remove show their plan first.
+Exit codes: 0 success; 1 refused or failed; 2 --yes is required; 78 no cluster in DIR.
 """
 
 
@@ -30,16 +31,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=("stop", "start", "drain", "remove", "token", "holder", "rotate-key"))
     add_cluster(parser)
     parser.add_argument(
-        "node", metavar="NODE", nargs="?", help="its name, as in objstore status; not token, holder, rotate-key"
+        "node",
+        metavar="NODE",
+        nargs="?",
+        help="the node's name, as in objstore status; not used by token, holder and rotate-key",
     )
-    parser.add_argument("--kill", action="store_true", help="stop: by SIGKILL instead of asking")
-    parser.add_argument("--lost", action="store_true", help="remove, holder: what was there is gone for good")
+    parser.add_argument("--kill", action="store_true", help="stop: send SIGKILL instead of stopping gracefully")
+    parser.add_argument(
+        "--lost",
+        action="store_true",
+        help="remove, holder: the node, or the previous ring coordinator, is permanently lost",
+    )
     add_change_arguments(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.lost and arguments.action not in ("remove", "holder"):
-        raise CommandError("--lost goes with node remove and node holder only", code=USAGE)
+        raise CommandError("--lost applies only to node remove and node holder", code=USAGE)
     if arguments.action not in ("token", "holder", "rotate-key") and not arguments.node:
         raise CommandError(f"objstore node {arguments.action} needs NODE", code=USAGE)
     if arguments.action in ("drain", "remove"):
@@ -53,7 +61,7 @@ def _do(nodes: AnyNodes, arguments: argparse.Namespace, terminal: Terminal) -> i
     match arguments.action:
         case "stop":
             nodes.stop(arguments.node, is_killed=arguments.kill)
-            terminal.say(f"{arguments.node}: held down")
+            terminal.say(f"{arguments.node}: stopped")
         case "start":
             nodes.start(arguments.node)
             terminal.say(f"{arguments.node}: starting")
@@ -71,5 +79,5 @@ def _say_token(made: JoinToken, terminal: Terminal) -> None:
     """The token alone on standard output, so that a script can take it; what to do with it on a terminal only."""
     terminal.say(made.token)
     if terminal.shows_secrets:
-        terminal.say("good once, within an hour; on the new machine:")
+        terminal.say("the token is valid for one use within an hour; on the new machine, run:")
         terminal.say(f"  objstore join {made.holder} --token TOKEN --zone z2 --drives PATH ...")

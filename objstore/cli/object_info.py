@@ -31,7 +31,7 @@ _EXAMPLE = """\
 example:
   objstore-object-info /srv/node/sdb1/objects/1234/abc/0123…abc/1700000000.00000.data
 
-Exit codes: 0; 1 the file is not what was written, or does not belong where it lies; 78 it cannot be read.
+Exit codes: 0 success; 1 the file is corrupt or misplaced; 78 the file cannot be read.
 """
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
 _POLICY_DIRECTORY = re.compile(r"objects(?:-(\d+))?\Z")
@@ -53,15 +53,17 @@ class Found:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser(
-        "objstore-object-info", "What one file of an object says, and whether its body is what was written.", _EXAMPLE
-    )
-    parser.add_argument("file", type=Path, metavar="FILE", help="a .data, .meta or .ts file of a hash directory")
+    parser = tool_parser("objstore-object-info", "Show the metadata of one object file and verify its body.", _EXAMPLE)
+    parser.add_argument("file", type=Path, metavar="FILE", help="a .data, .meta or .ts file in a hash directory")
     parser.add_argument("-n", "--no-check-etag", action="store_true", help="do not read the body")
     parser.add_argument(
-        "-d", "--swift-dir", type=Path, metavar="DIR", help=f"rings and swift.conf ({DEFAULT_SWIFT_DIR}, if there)"
+        "-d",
+        "--swift-dir",
+        type=Path,
+        metavar="DIR",
+        help=f"directory with the rings and swift.conf (default: {DEFAULT_SWIFT_DIR}, if it exists)",
     )
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -98,10 +100,10 @@ def _damage(path: Path, size: int, metadata: Metadata, digest: str) -> list[str]
     problems = []
     stated = metadata.headers.get("content-length")
     if stated != str(size):
-        problems.append(f"it holds {size} bytes, its metadata says {stated}")
+        problems.append(f"the file has {size} bytes, but its Content-Length is {stated}")
     etag = metadata.headers.get("etag", "").strip('"')
     if digest and digest != etag:
-        problems.append(f"the MD5 of its body is {digest}, its metadata says {etag}")
+        problems.append(f"the MD5 of the body is {digest}, but the ETag is {etag}")
     return problems
 
 
@@ -112,7 +114,7 @@ def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     digest = load_cluster(swift_dir).secrets.digest(*metadata.name.split("/", 3)[1:])
     place: dict[str, object] = {"hash": digest.hex()}
-    problems = [] if path.parent.name == digest.hex() else [f"its name hashes to {digest.hex()}"]
+    problems = [] if path.parent.name == digest.hex() else [f"the file is misplaced: its name hashes to {digest.hex()}"]
     policy = _POLICY_DIRECTORY.match(path.parents[3].name) if len(path.parents) > 3 else None
     if policy is not None:
         index = int(policy[1] or 0)
@@ -124,7 +126,7 @@ def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict
         devices = [f"{node.address[0]}:{node.address[1]}/{node.name}" for node in ring.primaries(partition)]
         place |= {"policy_index": index, "partition": partition, "primaries": devices}
         if path.parents[2].name != str(partition):
-            problems.append(f"it belongs into partition {partition}")
+            problems.append(f"the file belongs in partition {partition}")
     return place, problems
 
 

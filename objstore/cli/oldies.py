@@ -12,16 +12,18 @@ from objstore.runtime.process_table import ours
 
 _EXAMPLE = """\
 example:
-  objstore-oldies -a 48        what has run for two days
+  objstore-oldies -a 48        list processes that have run for at least two days
 
 Exit code: 0.
 """
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-oldies", "Processes of this machine that have run for long.", _EXAMPLE)
-    parser.add_argument("-a", "--age", type=hours, default=720.0, metavar="HOURS", help="at least so long (720)")
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser = tool_parser("objstore-oldies", "List long-running objstore processes on this node.", _EXAMPLE)
+    parser.add_argument(
+        "-a", "--age", type=hours, default=720.0, metavar="HOURS", help="minimum age in hours (default: 720)"
+    )
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 

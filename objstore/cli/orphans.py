@@ -22,23 +22,30 @@ from objstore.runtime.process_table import ONCE, OurProcess, indexed, ours, root
 
 _EXAMPLE = """\
 examples:
-  objstore-orphans                  those that have run for a day
-  objstore-orphans -a 2 -k TERM     end those that have run for two hours
+  objstore-orphans                  list orphans that have run for at least a day
+  objstore-orphans -a 2 -k TERM     terminate orphans that have run for at least two hours
 
-Exit codes: 0; 1 one of them could not be signalled.
+Exit codes: 0 success; 1 a process could not be signalled.
 """
 _SUPERVISOR = "supervisor"
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-orphans", "Processes of this machine that nothing manages.", _EXAMPLE)
-    parser.add_argument("-a", "--age", type=hours, default=24.0, metavar="HOURS", help="at least so long (24)")
-    parser.add_argument("-k", "--kill", type=_signal, metavar="SIGNAL", help="send them this signal: TERM, 15, …")
-    parser.add_argument("-w", "--wide", action="store_true", help="whole lines, not 80 characters")
+    parser = tool_parser("objstore-orphans", "List unmanaged objstore processes on this node.", _EXAMPLE)
     parser.add_argument(
-        "-r", "--run-dir", type=Path, default=DEFAULT_RUN_DIR, metavar="DIR", help=f"pid files ({DEFAULT_RUN_DIR})"
+        "-a", "--age", type=hours, default=24.0, metavar="HOURS", help="minimum age in hours (default: 24)"
     )
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument("-k", "--kill", type=_signal, metavar="SIGNAL", help="send them this signal: TERM, 15, …")
+    parser.add_argument("-w", "--wide", action="store_true", help="do not truncate lines at 80 characters")
+    parser.add_argument(
+        "-r",
+        "--run-dir",
+        type=Path,
+        default=DEFAULT_RUN_DIR,
+        metavar="DIR",
+        help=f"directory of the pid files (default: {DEFAULT_RUN_DIR})",
+    )
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -74,7 +81,7 @@ def _signalled(one: OurProcess, number: signal.Signals, terminal: Terminal) -> b
     try:
         send_if(one.pid, number, lambda process: process.title == one.title)
     except PermissionError:
-        terminal.complain(f"{one.pid}: it belongs to another user; try as root")
+        terminal.complain(f"{one.pid}: the process belongs to another user; try as root")
         return False
     return True
 

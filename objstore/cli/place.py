@@ -25,20 +25,25 @@ def add_directory(parser: argparse.ArgumentParser) -> None:
 
 def _directory(text: str) -> Path:
     if text.startswith(SCHEMES):
-        raise argparse.ArgumentTypeError(f"{text}: expected a directory: this is done on the cluster's own machine")
+        raise argparse.ArgumentTypeError(
+            f"{text}: expected a directory; this command must be run on a node of the cluster"
+        )
     return Path(text)
 
 
 def add_cluster(parser: argparse.ArgumentParser) -> None:
     """DIR or an address: arguments.directory is a Path or a text then."""
-    help_ = "the cluster's directory, or from another machine the address of its console, https://HOST:PORT"
+    help_ = "the cluster's directory, or the address of its console (https://HOST:PORT) for remote access"
     parser.add_argument("directory", metavar="DIR", type=_cluster, help=help_)
-    group = parser.add_argument_group("with the address of a console")
+    group = parser.add_argument_group("remote access through a console")
     group.add_argument(
-        "--as", dest="login_user", metavar="ACCOUNT:USER", help="who administers all accounts (ST_USER; key: ST_KEY)"
+        "--as",
+        dest="login_user",
+        metavar="ACCOUNT:USER",
+        help="a cluster administrator (default: $ST_USER); the key is read from $ST_KEY",
     )
-    group.add_argument("--cacert", metavar="FILE", help="believe these certificates, in PEM (OS_CACERT)")
-    group.add_argument("--insecure", action="store_true", help="do not check the console's certificate")
+    group.add_argument("--cacert", metavar="FILE", help="trust the certificates in this PEM file (default: $OS_CACERT)")
+    group.add_argument("--insecure", action="store_true", help="do not verify the console's certificate")
 
 
 def _cluster(text: str) -> Path | str:
@@ -66,15 +71,18 @@ def shown_name(arguments: argparse.Namespace) -> str:
 def existing(arguments: argparse.Namespace) -> ClusterDirectory:
     """DIR, which must hold a cluster and be no address."""
     if not isinstance(arguments.directory, Path):
-        raise CommandError(f"{arguments.directory}: this is done on a node, by its directory", code=USAGE)
+        raise CommandError(
+            f"{arguments.directory}: this command must be run on a node, with the node's directory", code=USAGE
+        )
     if getattr(arguments, "login_user", None):
         raise CommandError(
-            "--as goes with the address of a console: of a directory, whoever may change its files is in charge",
+            "--as applies only to the address of a console; access to a directory is controlled by its "
+            "file permissions",
             code=USAGE,
         )
     directory = directory_of(arguments)
     if not directory.exists:
-        raise CommandError(f"{directory.root}: no cluster here; make one with: objstore up {directory.root}")
+        raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
     return directory
 
 

@@ -26,7 +26,7 @@ def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) 
         yield ""
         yield from (f"  {line}" for line in table(drives[:DRIVES_SHOWN], _DRIVE_COLUMNS))
         if len(drives) > DRIVES_SHOWN:
-            yield f"  … and {len(drives) - DRIVES_SHOWN} more; --json has them all"
+            yield f"  … and {len(drives) - DRIVES_SHOWN} more; --json lists them all"
     yield ""
     yield f"{_in_all(plan)}{_copying(plan, rate)}"
     yield _steps(plan)
@@ -35,7 +35,7 @@ def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) 
 
 
 _RING_COLUMNS = ("ring", "partitions", "bytes", "now", "later")
-_DRIVE_COLUMNS = ("drive", "gets", "gives", "bytes")
+_DRIVE_COLUMNS = ("drive", "gains", "loses", "bytes")
 
 
 def _ring_row(ring: RingMoves) -> dict[str, object]:
@@ -52,8 +52,8 @@ def _drive_rows(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[dict
     return [
         {
             "drive": drive.name,
-            "gets": str(drive.gains),
-            "gives": str(drive.gives),
+            "gains": str(drive.gains),
+            "loses": str(drive.gives),
             "bytes": bytes_shown(drive.bytes, True),
         }
         for drive in drives_of(plan, nodes)
@@ -62,11 +62,11 @@ def _drive_rows(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[dict
 
 def _in_all(plan: ChangePlan) -> str:
     more = " or more" if plan.is_more else ""
-    return f"in all {plan.moves} partition replicas{more}, {bytes_shown(plan.bytes, True)}"
+    return f"total: {plan.moves} partition replicas{more}, {bytes_shown(plan.bytes, True)}"
 
 
 def _copying(plan: ChangePlan, rate: float) -> str:
-    return f"; about {waiting_text(round(plan.copying_s(rate)))} of copying at {rate / 1e6:g} MB/s for each drive"
+    return f"; about {waiting_text(round(plan.copying_s(rate)))} of copying at {rate / 1e6:g} MB/s per drive"
 
 
 def _steps(plan: ChangePlan) -> str:
@@ -74,8 +74,8 @@ def _steps(plan: ChangePlan) -> str:
     if plan.next_s is None:
         return text + "one step"
     more = " or more" if plan.is_more else ""
-    by_hand = f"by hand possible in {waiting_text(plan.next_s)}"
-    return text + f"step 1 of {plan.step_count}{more}, the next when everything is in its place ({by_hand})"
+    by_hand = f"can be started manually in {waiting_text(plan.next_s)}"
+    return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has caught up ({by_hand})"
 
 
 def waiting_text(seconds: int) -> str:

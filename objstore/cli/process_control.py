@@ -21,20 +21,25 @@ from objstore.runtime.pid_files import PidFile
 
 _EXAMPLE = """\
 examples:
-  objstore-init all start                  every server and daemon that has a configuration
-  objstore-init object-server.2 reload     the one of /etc/swift/object-server/2.conf
+  objstore-init all start                  start every server and daemon that has a configuration
+  objstore-init object-server.2 reload     reload the server configured by /etc/swift/object-server/2.conf
   objstore-init 'object-*' stop --kill-wait 60
   objstore-init object-replicator once
   objstore-init rest status --json
 
 commands:
-  start       and wait until it serves          no-wait    start, and do not wait
-  stop, shutdown   requests under way may end   once       start daemons for one pass, and wait for it
-  kill        at once                           no-daemon  start in the foreground
-  restart     stop, then start                  status     exit code 0: all run
-  reload, force-reload, reload-seamless: read the configuration again; no request is dropped
+  start           start, and wait until the process is ready
+  no-wait         start without waiting
+  no-daemon       start in the foreground
+  once            run one pass of each daemon and wait for it
+  stop, shutdown  stop after the requests in progress have finished
+  kill            stop immediately
+  restart         stop, then start
+  status          show which processes are running; the exit code is 0 if all are
+  reload, force-reload, reload-seamless
+                  reload the configuration without dropping requests
 
-Exit codes: 0; 1 something could not be done, or with status: does not run; 2 wrong usage.
+Exit codes: 0 success; 1 an action failed or, for status, a process is not running; 2 usage error.
 """
 _RELOADS = ("reload", "force-reload", "reload-seamless")
 _COMMANDS = ("start", "stop", "shutdown", "kill", "restart", "status", "once", "no-daemon", "no-wait", *_RELOADS)
@@ -42,32 +47,59 @@ DEFAULT_RUN_DIR = Path("/var/run/swift")
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-init", "Start and stop the servers and daemons of this machine.", _EXAMPLE)
+    parser = tool_parser("objstore-init", "Start and stop the servers and daemons of this node.", _EXAMPLE)
     parser.add_argument("servers", nargs="+", metavar="SERVER", help=f"{', '.join(GROUPS)}, a name, or a pattern")
     parser.add_argument("command", choices=_COMMANDS, metavar="COMMAND", help="see below")
-    parser.add_argument("-w", "--no-wait", action="store_true", help="do not wait until it serves or has ended")
-    parser.add_argument("-o", "--once", action="store_true", help="daemons: one pass")
+    parser.add_argument(
+        "-w", "--no-wait", action="store_true", help="do not wait for the process to become ready or to exit"
+    )
+    parser.add_argument("-o", "--once", action="store_true", help="run one pass of each daemon")
     parser.add_argument("-n", "--no-daemon", action="store_true", help="start in the foreground")
-    parser.add_argument("-g", "--graceful", action="store_true", help="as every stop here: requests may end")
-    parser.add_argument("-c", "--config-num", type=_positive, metavar="N", help="only the N-th configuration of each")
+    parser.add_argument("-g", "--graceful", action="store_true", help="no effect, because every stop is graceful")
     parser.add_argument(
-        "-k", "--kill-wait", type=_seconds, default=15.0, metavar="SECONDS", help="how long a stop may take (15)"
-    )
-    parser.add_argument("--kill-after-timeout", action="store_true", help="then kill what still runs")
-    parser.add_argument(
-        "-r", "--run-dir", type=Path, default=DEFAULT_RUN_DIR, metavar="DIR", help=f"pid files ({DEFAULT_RUN_DIR})"
+        "-c", "--config-num", type=_positive, metavar="N", help="use only the N-th configuration of each server"
     )
     parser.add_argument(
-        "-d", "--swift-dir", type=Path, default=Path("/etc/swift"), metavar="DIR", help="configurations (/etc/swift)"
+        "-k",
+        "--kill-wait",
+        type=_seconds,
+        default=15.0,
+        metavar="SECONDS",
+        help="time to wait for a process to stop (default: 15)",
+    )
+    parser.add_argument(
+        "--kill-after-timeout", action="store_true", help="kill processes that are still running after --kill-wait"
+    )
+    parser.add_argument(
+        "-r",
+        "--run-dir",
+        type=Path,
+        default=DEFAULT_RUN_DIR,
+        metavar="DIR",
+        help=f"directory of the pid files (default: {DEFAULT_RUN_DIR})",
+    )
+    parser.add_argument(
+        "-d",
+        "--swift-dir",
+        type=Path,
+        default=Path("/etc/swift"),
+        metavar="DIR",
+        help="configuration directory (default: /etc/swift)",
     )
     strictness = parser.add_mutually_exclusive_group()
     strictness.add_argument(
-        "--strict", action="store_true", default=None, help="fail when one has no configuration; so it is with names"
+        "--strict",
+        action="store_true",
+        default=None,
+        help="fail if a server has no configuration (default for explicit names)",
     )
     strictness.add_argument(
-        "--non-strict", dest="strict", action="store_false", help="leave it out; so it is with groups and patterns"
+        "--non-strict",
+        dest="strict",
+        action="store_false",
+        help="skip servers without a configuration (default for groups and patterns)",
     )
-    parser.add_argument("--json", action="store_true", help="status: for a script")
+    parser.add_argument("--json", action="store_true", help="status: print JSON")
     return parser
 
 
@@ -87,7 +119,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             is_complete = False
             terminal.complain(_missing(one, swift_dir))
     if not found:
-        raise CommandError(f"{swift_dir}: no configuration of what was asked for", code=FAILED)
+        raise CommandError(f"{swift_dir}: no configuration found for the specified servers", code=FAILED)
     is_done = _command(arguments)(found, arguments, terminal)
     return OK if is_done and is_complete else FAILED
 

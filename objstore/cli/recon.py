@@ -29,48 +29,62 @@ examples:
   objstore-recon container -r --json
   objstore-recon --all --swiftdir ~/cluster/etc
 
-Exit codes: 0 every host answered and agrees; 1 one did not answer, or has another ring, clock, kind or a missing disk;
-2 wrong usage; 78 the rings cannot be used.
+Exit codes: 0 all hosts responded and match; 1 a host did not respond, has a different ring, clock or server type, or
+has an unmounted drive; 2 usage error; 78 the rings cannot be used.
 """
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
 _KINDS = ("account", "container", "object")
 _OPTIONS: Mapping[str, tuple[tuple[str, ...], str]] = {
-    "async": (("-a", "--async"), "rows that wait for container servers"),
-    "replication": (("-r", "--replication"), "how replication goes, and whose last pass is the oldest"),
-    "updater": (("--updater",), "how long updaters take"),
-    "auditor": (("--auditor",), "what auditors found"),
-    "expirer": (("--expirer",), "what the expirer did"),
-    "sharding": (("--sharding",), "how sharding goes"),
-    "unmounted": (("-u", "--unmounted"), "disks that are not mounted"),
-    "diskusage": (("-d", "--diskusage"), "how full disks are"),
-    "load": (("-l", "--loadstats"), "load of the machines"),
-    "quarantined": (("-q", "--quarantined"), "what lies in quarantine"),
-    "md5": (("--md5",), "whether rings and swift.conf are those of this machine"),
-    "validate-servers": (("--validate-servers",), "whether a server of the right kind listens at each address"),
-    "sockstat": (("--sockstat",), "sockets of the machines"),
-    "driveaudit": (("--driveaudit",), "errors that drive-audit saw"),
-    "time": (("-T", "--time"), "whether clocks agree with this machine's"),
-    "swift-versions": (("--swift-versions",), "which version runs where"),
+    "async": (("-a", "--async"), "show pending container updates"),
+    "replication": (("-r", "--replication"), "show replication statistics and the host with the oldest pass"),
+    "updater": (("--updater",), "show the duration of updater passes"),
+    "auditor": (("--auditor",), "show auditor statistics"),
+    "expirer": (("--expirer",), "show expirer statistics"),
+    "sharding": (("--sharding",), "show sharding statistics"),
+    "unmounted": (("-u", "--unmounted"), "list unmounted drives"),
+    "diskusage": (("-d", "--diskusage"), "show drive usage"),
+    "load": (("-l", "--loadstats"), "show load averages"),
+    "quarantined": (("-q", "--quarantined"), "show quarantine counts"),
+    "md5": (("--md5",), "compare the rings and swift.conf with the local copies"),
+    "validate-servers": (("--validate-servers",), "check that the right type of server listens at each address"),
+    "sockstat": (("--sockstat",), "show socket statistics"),
+    "driveaudit": (("--driveaudit",), "show errors found by drive-audit"),
+    "time": (("-T", "--time"), "compare the hosts' clocks with the local clock"),
+    "swift-versions": (("--swift-versions",), "show the version that each host runs"),
 }
 _RULE = "=" * 79
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-recon", "How every storage server of the rings is doing.", _EXAMPLE)
-    parser.add_argument("kind", nargs="?", choices=_KINDS, default="object", help="which servers (object)")
+    parser = tool_parser(
+        "objstore-recon", "Query every storage server in the rings and summarize the results.", _EXAMPLE
+    )
+    parser.add_argument(
+        "kind", nargs="?", choices=_KINDS, default="object", help="type of server to query (default: object)"
+    )
     for name, (flags, text) in _OPTIONS.items():
         parser.add_argument(*flags, dest="checks", action="append_const", const=name, help=text)
-    parser.add_argument("--all", action="store_true", help="every check there is for that kind")
-    parser.add_argument("--human-readable", action="store_true", help="with -d: KiB, MiB, …")
-    parser.add_argument("--top", type=int, default=0, metavar="N", help="with -d: the N fullest disks")
-    parser.add_argument("--lowest", type=int, default=0, metavar="N", help="with -d: the N emptiest disks")
-    parser.add_argument("--jitter", type=float, default=1.0, metavar="SECONDS", help="with -T: so much is no error (1)")
-    parser.add_argument("-t", "--timeout", type=float, default=5.0, metavar="SECONDS", help="for each answer (5)")
-    parser.add_argument("--region", type=int, metavar="N", help="hosts of this region only")
-    parser.add_argument("-z", "--zone", type=int, metavar="N", help="hosts of this zone only")
-    parser.add_argument("-p", "--policy", metavar="NAME|INDEX", help="hosts of this policy's ring only")
-    parser.add_argument("--swiftdir", type=Path, metavar="DIR", default=DEFAULT_SWIFT_DIR, help="rings (/etc/swift)")
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument("--all", action="store_true", help="run all checks for this type of server")
+    parser.add_argument("--human-readable", action="store_true", help="with -d: show sizes in KiB, MiB and so on")
+    parser.add_argument("--top", type=int, default=0, metavar="N", help="with -d: list the N fullest drives")
+    parser.add_argument("--lowest", type=int, default=0, metavar="N", help="with -d: list the N emptiest drives")
+    parser.add_argument(
+        "--jitter", type=float, default=1.0, metavar="SECONDS", help="with -T: tolerated clock difference (default: 1)"
+    )
+    parser.add_argument(
+        "-t", "--timeout", type=float, default=5.0, metavar="SECONDS", help="timeout for each response (default: 5)"
+    )
+    parser.add_argument("--region", type=int, metavar="N", help="query only hosts in this region")
+    parser.add_argument("-z", "--zone", type=int, metavar="N", help="query only hosts in this zone")
+    parser.add_argument("-p", "--policy", metavar="NAME|INDEX", help="query only hosts in this policy's ring")
+    parser.add_argument(
+        "--swiftdir",
+        type=Path,
+        metavar="DIR",
+        default=DEFAULT_SWIFT_DIR,
+        help="directory with the rings (default: /etc/swift)",
+    )
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -83,7 +97,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     except RingFileError as error:
         raise CommandError(str(error)) from None
     if not asked:
-        raise CommandError("no host is left to be asked: see --region, --zone and --policy")
+        raise CommandError("no host matches; check --region, --zone and --policy")
     wish = Wish(arguments.kind, len(asked), arguments.human_readable, arguments.top, arguments.lowest, arguments.jitter)
     if not arguments.json:
         terminal.say(f"{_RULE}\n--> Starting reconnaissance on {len(asked)} hosts ({arguments.kind})\n{_RULE}")
@@ -129,7 +143,7 @@ def _checks(arguments: argparse.Namespace) -> list[Check]:
     missing = wanted - {check.name for check in found}
     if missing and not arguments.all:
         named = ", ".join(_OPTIONS[name][0][-1] for name in sorted(missing))
-        raise CommandError(f"{named}: {arguments.kind} servers are not asked for that", code=USAGE)
+        raise CommandError(f"{named}: not available for {arguments.kind} servers", code=USAGE)
     return found
 
 

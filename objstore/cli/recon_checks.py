@@ -169,7 +169,7 @@ def unmounted(given: Given, wish: Wish) -> Result:
         if _rows(answer.value)
     }
     lines = [f"Not mounted: {device} on {host}" for host, devices in found.items() for device in devices]
-    return Result(lines or ["All disks are mounted."], found, bool(found))
+    return Result(lines or ["All drives are mounted."], found, bool(found))
 
 
 class _Disk(NamedTuple):
@@ -239,7 +239,7 @@ def digests(given: Given, wish: Wish) -> Result:
         different = [name for name, digest in wish.local_digests.items() if by_name.get(name) != digest]
         if different:
             wrong[str(host)] = different
-    lines = [f"!! {host}: {', '.join(names)}: not the same as here" for host, names in wrong.items()]
+    lines = [f"!! {host}: {', '.join(names)}: different from the local copy" for host, names in wrong.items()]
     lines.append(_matched(len(given) - len(wrong), wish))
     return Result(lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong))
 
@@ -251,7 +251,7 @@ def servers(given: Given, wish: Wish) -> Result:
         said = answer.headers.get("server", "")
         if not said.startswith(f"{wish.kind}-server/"):
             wrong[str(host)] = shown_text(said)
-    lines = [f"!! {host}: it is {said or 'a server that does not say which'}" for host, said in wrong.items()]
+    lines = [f"!! {host}: wrong server type: {said or 'not reported'}" for host, said in wrong.items()]
     lines.append(_matched(len(given) - len(wrong), wish))
     return Result(lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong))
 
@@ -275,7 +275,7 @@ def clocks(given: Given, wish: Wish) -> Result:
         if off_s != 0:
             ahead[str(host)] = off_s
     lines = [
-        f"!! {host}: " + ("does not tell its time" if off is None else f"its clock is {abs(off):.1f} s {_side(off)}")
+        f"!! {host}: " + ("did not report its time" if off is None else f"its clock is {abs(off):.1f} s {_side(off)}")
         for host, off in ahead.items()
     ]
     lines.append(_matched(len(given) - len(ahead), wish))

@@ -100,10 +100,10 @@ def _ask_host(
             with green.deadline(timeout_s):
                 answers[question] = _ask(pool, host, question, timeout_s, begun_s)
         except (PeerError, green.TimedOut, OSError) as error:
-            failure = "did not answer in time" if isinstance(error, green.TimedOut) else str(error)
+            failure = "did not respond in time" if isinstance(error, green.TimedOut) else str(error)
             answers[question] = Answer(problem=failure)
         except ValueError as error:
-            answers[question] = Answer(problem=f"answered what cannot be read ({type(error).__name__})")
+            answers[question] = Answer(problem=f"returned an unreadable response ({type(error).__name__})")
     return answers
 
 
@@ -115,7 +115,7 @@ def _ask(pool: ConnectionPool, host: Host, question: Question, timeout_s: float,
     )  # fmt: skip
     ended_s = time.time()
     if head.status != HTTPStatus.OK:
-        return Answer(problem=f"answered {head.status} to {question.path}")
+        return Answer(problem=f"returned {head.status} for {question.path}")
     is_json = head.headers.get("content-type", "").startswith("application/json")
     return Answer(_parsed(body) if is_json else None, "", head.headers, begun_s, ended_s)
 

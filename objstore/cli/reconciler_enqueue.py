@@ -36,24 +36,30 @@ _EXAMPLE = """\
 example:
   objstore-reconciler-enqueue 2 /AUTH_test/photos/cat.jpg 1795238510.65661
 
-An object written with policy 2 at that time: the reconciler takes it to the policy of its container, or finds that
-there is nothing to do.
-Exit codes: 0 queued; 1 not by a majority of the servers; 78 swift.conf or the ring cannot be used.
+This queues an object that was written with policy 2 at that time. The reconciler moves it to its container's policy,
+or finds that there is nothing to do.
+Exit codes: 0 queued; 1 no majority of the servers accepted the entry; 78 swift.conf or the ring cannot be used.
 """
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-reconciler-enqueue", "Have the container reconciler look at one object.", _EXAMPLE)
-    parser.add_argument("policy_index", type=_index, metavar="POLICY", help="index of the policy it was written with")
-    parser.add_argument("path", type=_names, metavar="/ACCOUNT/CONTAINER/OBJECT", help="its name, not quoted")
-    parser.add_argument("timestamp", type=timestamp_argument, metavar="TIMESTAMP", help="of that write")
-    parser.add_argument("-X", "--op", choices=("PUT", "DELETE"), default="PUT", help="what was done at that time (PUT)")
+    parser = tool_parser("objstore-reconciler-enqueue", "Queue one object for the container reconciler.", _EXAMPLE)
     parser.add_argument(
-        "-f", "--force", action="store_true", help="queue it again though it was queued and dealt with before"
+        "policy_index", type=_index, metavar="POLICY", help="index of the policy that the object was written with"
+    )
+    parser.add_argument(
+        "path", type=_names, metavar="/ACCOUNT/CONTAINER/OBJECT", help="the object's path, not percent-encoded"
+    )
+    parser.add_argument("timestamp", type=timestamp_argument, metavar="TIMESTAMP", help="timestamp of the write")
+    parser.add_argument(
+        "-X", "--op", choices=("PUT", "DELETE"), default="PUT", help="method of the write (default: PUT)"
+    )
+    parser.add_argument(
+        "-f", "--force", action="store_true", help="queue the object even if an earlier entry was already processed"
     )
     parser.add_argument(
         "-d", "--swift-dir", type=Path, default=Path("/etc/swift"), metavar="DIR",
-        help="where swift.conf and the rings are (%(default)s)",
+        help="directory with swift.conf and the rings (default: %(default)s)",
     )  # fmt: skip
     return parser
 

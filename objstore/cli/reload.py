@@ -24,16 +24,25 @@ _EXAMPLE = """\
 example:
   objstore-reload $(cat /var/run/swift/proxy-server.pid)
 
-PID is that of the process that the command itself is, not of one of its workers.
-Exit codes: 0 others have taken over; 1 they have not in time, or no such process; 78 the configuration cannot be used.
+PID is the main process of the server or daemon, not one of its workers.
+Exit codes: 0 new workers have taken over; 1 timeout, or no such process; 78 the configuration cannot be used.
 """
 _POLL_S = 0.05
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-reload", "Have a server read its configuration again, safely.", _EXAMPLE)
-    parser.add_argument("pid", type=int, metavar="PID", help="of a server or daemon")
-    parser.add_argument("-t", "--timeout", type=float, default=300.0, metavar="SECONDS", help="how long to wait (300)")
+    parser = tool_parser(
+        "objstore-reload", "Check a server's configuration and reload it without dropping requests.", _EXAMPLE
+    )
+    parser.add_argument("pid", type=int, metavar="PID", help="process ID of a server or daemon")
+    parser.add_argument(
+        "-t",
+        "--timeout",
+        type=float,
+        default=300.0,
+        metavar="SECONDS",
+        help="time to wait for the reload (default: 300)",
+    )
     return parser
 
 
@@ -45,7 +54,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     read_server(conf, server.role if server.role in ROLE_PORTS else role_of(server.role), "-")
     before = _children(server.pid)
     if not send_if(server.pid, signal.SIGHUP, lambda process: process.title == server.title):
-        raise CommandError(f"pid {server.pid}: it has ended", code=FAILED)
+        raise CommandError(f"pid {server.pid}: the process has exited", code=FAILED)
     deadline = time.monotonic() + arguments.timeout
     while time.monotonic() < deadline:
         now = _children(server.pid)
@@ -53,7 +62,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             terminal.say(f"{server.role}: reloaded ({conf})")
             return OK
         if look(server.pid) is None:
-            raise CommandError(f"{server.role}: it ended while it reloaded; see its log", code=FAILED)
+            raise CommandError(f"{server.role}: exited during the reload; see its log", code=FAILED)
         time.sleep(_POLL_S)
     terminal.complain(f"{server.role}: not reloaded after {arguments.timeout:g} s; see its log")
     return FAILED

@@ -100,7 +100,11 @@ class Survey:
             self.retried += len(again)
             answers |= self._asked(again, method, path, headers)
         self._silent |= {node.replication_address for node, answer in answers.items() if not answer.status}
-        return [answers.get(node) or Answer(node, problem="it did not answer before") for node in asked]
+        return [
+            answers.get(node)
+            or Answer(node, problem="skipped, because the server did not respond to an earlier request")
+            for node in asked
+        ]
 
     def _asked(
         self, nodes: Sequence[Node], method: str, path: str, headers: Sequence[tuple[str, str]]
@@ -174,7 +178,10 @@ class _Listing:
             return
         rows = _rows(reply.body) if reply.is_success else None
         if rows is None or any(row.name <= self._marker for row in rows):
-            self._broken(reply.problem or (_said(reply.status) if not reply.is_success else "a listing out of order"))
+            self._broken(
+                reply.problem
+                or (_said(reply.status) if not reply.is_success else "the listing is invalid or out of order")
+            )
             return
         self._page = rows
         self._is_over = not rows
@@ -183,7 +190,7 @@ class _Listing:
 
     def _broken(self, why: str) -> None:
         self.is_broken = self._is_over = True
-        self._survey.note(self._names, self._node, f"its listing after {self._marker!r}: {why}")
+        self._survey.note(self._names, self._node, f"the listing failed after {self._marker!r}: {why}")
 
 
 def tool_client(agent: str, answer_timeout_s: float) -> NodeClient:
@@ -212,4 +219,4 @@ def _rows(body: bytes) -> list[Row] | None:
 
 
 def _said(status: int) -> str:
-    return {404: "missing", 507: "its disk is not mounted"}.get(status, f"it answers {status}")
+    return {404: "missing", 507: "the drive is not mounted"}.get(status, f"the server returned {status}")

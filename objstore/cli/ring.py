@@ -27,14 +27,14 @@ from objstore.ring.reload import CHECK_INTERVAL_S
 EXAMPLE = """\
 example:
   objstore ring status ~/cluster
-  objstore ring continue ~/cluster --yes    the next step of what drains and new drives could not move at once
-  objstore ring pause ~/cluster             further steps wait until: objstore ring resume ~/cluster
-  objstore ring push ~/cluster              after work with objstore-ring-builder: take it over, give it to all nodes
-                                            (instead of rings that were put on a node by hand: asks)
-  objstore ring rebuild ~/cluster           the builders are lost: make new ones from the rings
-  objstore ring status https://storage.example.com:8090    from any machine, by the console's address
+  objstore ring continue ~/cluster --yes    run the next step of a change that could not move everything at once
+  objstore ring pause ~/cluster             suspend further steps until: objstore ring resume ~/cluster
+  objstore ring push ~/cluster              adopt edits made with objstore-ring-builder and send them to all nodes
+                                            (prompts before replacing rings that were installed manually)
+  objstore ring rebuild ~/cluster           recreate lost builder files from the rings
+  objstore ring status https://storage.example.com:8090    work remotely, through the console
 
-Exit code 0: done, every node has the same rings; 1: refused, or some node's rings differ; 2: --yes is needed.
+Exit codes: 0 success, and all nodes have the same rings; 1 refused, or a node's rings differ; 2 --yes is required.
 """
 _NODE_COLUMNS = ("node", "address", "rings", "seen")
 _COLUMNS = ("ring", "version", "digest", "drives", "balance", "dispersion", "waiting", "draining", "differs")
@@ -44,7 +44,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=("status", "continue", "pause", "resume", "push", "rebuild"))
     add_cluster(parser)
     parser.add_argument(
-        "--min-part-hours", type=int, default=1, metavar="HOURS", help="rebuild: rings do not tell (%(default)s)"
+        "--min-part-hours",
+        type=int,
+        default=1,
+        metavar="HOURS",
+        help="rebuild: min_part_hours, which ring files do not record (default: %(default)s)",
     )
     add_change_arguments(parser)
 
@@ -93,7 +97,7 @@ def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:
     # Without builders here nobody knows how long partitions have to stay.
     is_known = all(fact["waiting"] is not None for fact in facts)
     when = f"; possible in {waiting_text(max(fact['wait_s'] for fact in facts))}" if is_known else ""
-    return f"drained drives have partitions to give away{when}: objstore ring continue {where}"
+    return f"drained drives still have partitions to move{when}: objstore ring continue {where}"
 
 
 def _row(fact: Mapping[str, Any]) -> dict[str, object]:
@@ -130,7 +134,7 @@ def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json:
         terminal.say(json.dumps({"applied": False, "plan": plan.to_json()}, indent=2))
     else:
-        terminal.say(f"nothing has to move: the rings at version {plan.version} stay as they are")
+        terminal.say(f"nothing has to move: the rings at version {plan.version} are unchanged")
     return OK
 
 
@@ -139,9 +143,9 @@ def _pause(arguments: argparse.Namespace, terminal: Terminal, *, is_paused: bool
     with nodes_of(arguments, terminal) as nodes, said(f"objstore ring status {where}"):
         nodes.pause(is_paused=is_paused)
     if is_paused:
-        terminal.say(f"further steps of changes wait for: objstore ring resume {where}")
+        terminal.say(f"further steps are paused; resume them with: objstore ring resume {where}")
     else:
-        terminal.say("further steps of changes follow by themselves when everything is in its place")
+        terminal.say("further steps start automatically when replication has caught up")
     return OK
 
 
@@ -176,12 +180,17 @@ def _push_to_nodes(rings: Rings, client: HolderClient, arguments: argparse.Names
     if facts.foreign:
         raise CommandError(*(f"nothing was pushed: {facts.holder}: {text}" for text in facts.foreign), code=FAILED)
     if replaced and not arguments.json:
-        terminal.say(f"plan: rings of {facts.holder} at version {facts.version} replace what was put there by hand:")
+        terminal.say(
+            f"plan: rings of {facts.holder} at version {facts.version} replace these manually installed rings:"
+        )
         for line in replaced:
             terminal.say(f"  {line}")
     if replaced and not arguments.plan:
         if arguments.json and not arguments.yes:
-            raise CommandError("--json cannot ask: add --yes to do it, or --plan to see it", code=USAGE)
+            raise CommandError(
+                "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it",
+                code=USAGE,
+            )
         if not is_wanted(arguments, terminal):
             return FAILED
         with said():
@@ -202,7 +211,7 @@ def _say_pushed(facts: ClusterFacts, as_json: bool, terminal: Terminal) -> int:
         return FAILED if behind or facts.foreign else OK
     terminal.say(f"rings of {facts.holder} at version {facts.version}")
     for node in facts.nodes:
-        terminal.say(f"  {node.name}: {node.problem or ('other rings' if node.name in behind else 'has them')}")
+        terminal.say(f"  {node.name}: {node.problem or ('rings differ' if node.name in behind else 'up to date')}")
     for note in facts.foreign:
         terminal.say(f"note: {note}")
     return FAILED if behind or facts.foreign else OK
@@ -211,13 +220,15 @@ def _say_pushed(facts: ClusterFacts, as_json: bool, terminal: Terminal) -> int:
 def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not rings.has_builders:
         raise CommandError(
-            "another node holds the builders; when that one is lost: objstore node holder "
+            "another node is the ring coordinator; if that node is lost, run: objstore node holder "
             f"{rings.directory.root} --lost"
         )
-    question = "Make builders from the ring files? What they replace is kept in backups/."
+    question = "Recreate the builders from the ring files? Existing builders are saved in backups/."
     if not arguments.yes:
         if not terminal.can_ask:
-            raise CommandError("nothing was changed: add --yes to make builders from the ring files", code=USAGE)
+            raise CommandError(
+                "nothing was changed: add --yes to recreate the builders from the ring files", code=USAGE
+            )
         if not terminal.confirm(question):
             terminal.say("nothing was changed")
             return FAILED
@@ -228,8 +239,8 @@ def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) ->
         terminal.say(json.dumps({"version": found.version}, indent=2))
     else:
         terminal.say(
-            f"builders made from the rings, now at version {found.version}; nothing moves for "
-            f"{arguments.min_part_hours} h, for nobody knows what moved last"
+            f"builders recreated from the rings, now at version {found.version}; nothing moves for "
+            f"{arguments.min_part_hours} h, because ring files do not record when partitions last moved"
         )
     return OK
 

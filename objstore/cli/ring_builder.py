@@ -162,7 +162,7 @@ def _notes(builder: RingBuilder, report: RebalanceReport) -> list[str]:
     notes = []
     if report.misplaced_count or report.surplus_count:
         notes.append(
-            f"{report.misplaced_count} partitions should be spread better and {report.surplus_count} replicas are "
+            f"{report.misplaced_count} partitions should be dispersed better and {report.surplus_count} replicas are "
             f"still to be moved: push this ring, wait at least {builder.min_part_hours} hours, and rebalance again."
         )
     if report.dispersion > _NOTE_PERCENT:
@@ -238,7 +238,7 @@ def _write_ring(session: Session) -> int:
     files.back_up(files.ring)
     session.say(f"{files.ring} written: version {builder.version}, format {arguments.format_version}")
     if builder.is_changed:
-        session.warn("warning: the builder has changes that only a rebalance brings into the assignments")
+        session.warn("warning: the builder has changes that take effect only after a rebalance")
         return EXIT_WARNING
     return EXIT_OK
 
@@ -246,12 +246,16 @@ def _write_ring(session: Session) -> int:
 def _write_builder(session: Session) -> int:
     files = session.files
     if files.builder.exists():
-        raise CommandError(f"{files.builder} exists already: a ring knows less than its builder")
+        raise CommandError(
+            f"{files.builder} exists already; it is not overwritten, because a ring has less information "
+            "than its builder"
+        )
     builder = RingBuilder.from_ring(load(files.ring), session.arguments.min_part_hours)
     files.save(builder)
     files.back_up(files.builder)
     session.say(
-        f"{files.builder} written; when partitions moved, overload and devices being removed are not in a ring."
+        f"{files.builder} written. A ring does not record move times, overload or pending device removals, so "
+        "these were not restored."
     )
     return EXIT_OK
 

@@ -96,7 +96,7 @@ def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
         elif field in options:
             value = options.pop(field)
         else:
-            raise CommandError(f"which {field}? Give it after the search")
+            raise CommandError(f"the new {field} is missing; give it after the search")
         pairs = [([_search_of(options)], value)]
     else:
         pairs = [([_parsed_search(text)], value) for text, value in _pairs(session, kind, field)]
@@ -123,7 +123,7 @@ def set_info(session: Session) -> int:
         pairs = [(_searches(session, arguments.pairs), changes)]
     else:
         if _device_options(session):
-            raise CommandError("what shall change? Give --change-ip, --change-port, …")
+            raise CommandError("no change was specified; use --change-ip, --change-port, …")
         pairs = [([_parsed_search(text)], info) for text, info in _pairs(session, parsed_info, "info")]
     for searches, info in pairs:
         devices = _found(session, builder, searches)
@@ -142,7 +142,7 @@ def remove(session: Session) -> int:
     _confirm(session, devices, "remove")
     for device in devices:
         builder.remove_device(device.id)
-        session.say(f"{device_text(device)} is marked for removal and will go at the next rebalance")
+        session.say(f"{device_text(device)} is marked for removal and will be removed at the next rebalance")
     session.files.save(builder)
     return EXIT_OK
 
@@ -162,7 +162,7 @@ def _device_options(session: Session) -> dict[str, Any]:
 def _search_of(options: dict[str, Any]) -> DeviceSearch:
     search = DeviceSearch(**options)
     if search.is_empty():
-        raise CommandError("which devices? Give a search or options like --ip")
+        raise CommandError("no devices were specified; give a search or options like --ip")
     return search
 
 

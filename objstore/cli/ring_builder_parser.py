@@ -32,32 +32,32 @@ EXAMPLES = {
     "write_builder": "object.ring.gz write_builder 24",
 }
 _HELP = {
-    "show": "the ring and its devices (also without a command)",
-    "create": "a new builder: <partition power> <replicas> <min_part_hours>",
+    "show": "show the ring and its devices (the default command)",
+    "create": "create a builder: <partition power> <replicas> <min_part_hours>",
     "add": "add devices: pairs of <device> <weight>, or one by options",
-    "search": "show devices",
-    "list_parts": "the partitions of devices",
-    "set_weight": "pairs of <search> <weight>",
-    "set_region": "pairs of <search> <region>",
-    "set_zone": "pairs of <search> <zone>",
-    "set_info": "pairs of <search> <ip:port[Rip:port][/device][_meta]>, or --change-… options",
-    "remove": "take devices out; their partitions move at the next rebalance",
-    "rebalance": "assign partitions, move what should move, write the ring",
-    "set_replicas": "the number of replicas, fractions allowed",
-    "set_overload": "how much more than its weight a device may get for better dispersion: 10%% or 0.1",
-    "set_min_part_hours": "hours that a moved partition stays where it is",
+    "search": "show the matching devices",
+    "list_parts": "list the partitions of the matching devices",
+    "set_weight": "change weights: pairs of <search> <weight>",
+    "set_region": "change regions: pairs of <search> <region>",
+    "set_zone": "change zones: pairs of <search> <zone>",
+    "set_info": "change addresses: pairs of <search> <ip:port[Rip:port][/device][_meta]>, or --change-… options",
+    "remove": "remove devices; their partitions move at the next rebalance",
+    "rebalance": "assign and move partitions, then write the ring",
+    "set_replicas": "set the number of replicas, which may be fractional",
+    "set_overload": "set how far a device may exceed its weight for better dispersion: 10%% or 0.1",
+    "set_min_part_hours": "set the minimum number of hours between two moves of a partition",
     "pretend_min_part_hours_passed": "let all partitions move at the next rebalance",
-    "validate": "check the builder; exit 2 when it is broken",
-    "dispersion": "how well replicas are kept apart, by tier",
-    "version": "the builder's version",
+    "validate": "check the builder; the exit code is 2 if it is invalid",
+    "dispersion": "show how well replicas are dispersed, by tier",
+    "version": "show the builder's version",
     "write_ring": "write the ring without a rebalance",
-    "write_builder": "make a builder from a ring, for when the builder is lost",
+    "write_builder": "recreate a lost builder from its ring",
 }
 _EPILOG = f"""\
 devices are described as  {DEVICE_FORM}
 and searched for as       {SEARCH_FORM}
 
-exit codes: 0 done; 1 done with a warning, or nothing to do; 2 error, nothing was changed
+exit codes: 0 success; 1 success with a warning, or nothing to do; 2 error, nothing was changed
 """
 _PAIRS = frozenset({"add", "set_weight", "set_region", "set_zone", "set_info"})
 _SEARCHED = frozenset({"search", "list_parts", "set_weight", "set_region", "set_zone", "set_info", "remove"})
@@ -84,7 +84,7 @@ _PROGRAM = "objstore-ring-builder"
 def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         _PROGRAM,
-        description="Build the rings that say which devices hold which partitions.",
+        description="Build the rings that map partitions to devices.",
         epilog=f"example: {_PROGRAM} {EXAMPLES['create']}\n\n{_EPILOG}",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -113,7 +113,7 @@ def _add_arguments(command: argparse.ArgumentParser, name: str) -> None:
         for option, field, kind in DEVICE_OPTIONS:
             command.add_argument(option, dest=f"device_{field}", type=kind, help=argparse.SUPPRESS)
     if name in _CONFIRMED:
-        command.add_argument("--yes", action="store_true", help="do not ask when several devices match")
+        command.add_argument("--yes", action="store_true", help="do not prompt when several devices match")
     if name == "set_info":
         for option, field, kind in DEVICE_OPTIONS:
             if field in _CHANGEABLE:
@@ -129,7 +129,7 @@ def _add_own_arguments(command: argparse.ArgumentParser, name: str) -> None:
     elif name == "rebalance":
         command.add_argument("-f", "--force", action="store_true", help="save even when less than 1 %% is gained")
         command.add_argument("-s", "--seed", help="the same seed gives the same ring")
-        command.add_argument("-d", "--debug", action="store_true", help="say more about what was done")
+        command.add_argument("-d", "--debug", action="store_true", help="print details of the rebalance")
     elif name == "set_replicas":
         command.add_argument("replicas", type=float)
     elif name == "set_overload":
@@ -138,8 +138,8 @@ def _add_own_arguments(command: argparse.ArgumentParser, name: str) -> None:
         command.add_argument("hours", type=int)
     elif name == "dispersion":
         command.add_argument("tier", nargs="?", help="a regular expression; only tiers that match are shown")
-        command.add_argument("-v", "--verbose", action="store_true", help="also tiers without fault")
-        command.add_argument("--recalculate", action="store_true", help="count again, and save")
+        command.add_argument("-v", "--verbose", action="store_true", help="also show tiers that are fully dispersed")
+        command.add_argument("--recalculate", action="store_true", help="recalculate the dispersion and save it")
     elif name == "write_ring":
         command.add_argument("--format-version", type=int, choices=(1, 2), default=1)
         command.add_argument("--dev-id-bytes", type=int, choices=(2, 4, 8), default=2, help="version 2 only")

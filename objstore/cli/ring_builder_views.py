@@ -148,7 +148,7 @@ def dispersion(session: Session) -> int:
     try:
         pattern = re.compile(arguments.tier or "")
     except re.error as error:
-        raise CommandError(f"tier is {arguments.tier!r}, no regular expression: {error}") from None
+        raise CommandError(f"tier is {arguments.tier!r}, which is not a regular expression: {error}") from None
     builder = session.files.load()
     if builder.rows is None:
         raise CommandError("the ring has no assignments yet: rebalance it first")

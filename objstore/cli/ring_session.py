@@ -33,15 +33,15 @@ DEFAULT_RATE_MB = 50.0
 
 
 def add_change_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--yes", action="store_true", help="do not ask")
-    parser.add_argument("--plan", action="store_true", help="only show what would be done")
-    parser.add_argument("--json", action="store_true", help="one JSON object; needs --yes or --plan")
+    parser.add_argument("--yes", action="store_true", help="do not prompt for confirmation")
+    parser.add_argument("--plan", action="store_true", help="show the plan without applying it")
+    parser.add_argument("--json", action="store_true", help="print one JSON object; requires --yes or --plan")
     parser.add_argument(
         "--rate",
         type=_rate,
         default=DEFAULT_RATE_MB,
         metavar="MB",
-        help="megabytes per second that a drive copies, for the estimate (%(default)g)",
+        help="copy rate per drive in MB/s, used for the time estimate (default: %(default)g)",
     )
 
 
@@ -94,7 +94,9 @@ def _name(text: str, rings: Rings, request: ChangeRequest) -> str:
 def carry_out(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:
     """As ask_for()."""
     if arguments.json and not (arguments.yes or arguments.plan):
-        raise CommandError("--json cannot ask: add --yes to do it, or --plan to see it", code=USAGE)
+        raise CommandError(
+            "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it", code=USAGE
+        )
     for left in reversed(range(_ATTEMPTS if arguments.yes else 1)):
         try:
             return _carry_out(change, arguments, terminal)
@@ -132,8 +134,10 @@ def is_wanted(arguments: argparse.Namespace, terminal: Terminal) -> bool:
     if arguments.yes:
         return True
     if not terminal.can_ask:
-        raise CommandError("nothing was changed: this is not a terminal to ask on; add --yes to do it", code=USAGE)
-    if terminal.confirm("Do it?"):
+        raise CommandError(
+            "nothing was changed: cannot prompt without a terminal; add --yes to apply the change", code=USAGE
+        )
+    if terminal.confirm("Apply this plan?"):
         return True
     terminal.say("nothing was changed")
     return False
@@ -148,8 +152,8 @@ def _say_done(change: AnyChange, planned: Planned, version: int, as_json: bool, 
     if plan.next_s is not None:
         runs = ", while objstore up runs" if planned.needs_up else ""
         terminal.say(
-            f"the next step follows by itself when everything is in its place{runs}: objstore ring status "
-            f"{change.where}; to have it wait: objstore ring pause {change.where}"
+            f"the next step starts automatically when replication has caught up{runs}; see: objstore ring status "
+            f"{change.where}; to pause it: objstore ring pause {change.where}"
         )
 
 
@@ -172,5 +176,5 @@ def said(look: str = "", *, reports_conflict: bool = True) -> Iterator[None]:
             raise
         raise CommandError(f"nothing was changed: {error}", code=FAILED) from None
     except (DomainError, OSError) as error:
-        lines = [f"it may have been done or not; see: {look}"] if look else []
+        lines = [f"the change may or may not have been applied; see: {look}"] if look else []
         raise CommandError(str(error), *lines, code=FAILED) from None

@@ -20,22 +20,24 @@ from objstore.client.work import Kind, Progress, Workers
 
 EXAMPLE = """\
 example:
-  objstore rm photos/2026/cat.jpg            one object; of a large one its segments, too
-  objstore rm -r photos/2026                 everything below photos/2026/, after a question
-  objstore rm -r --yes photos                the container, too
+  objstore rm photos/2026/cat.jpg            delete one object, including the segments of a large object
+  objstore rm -r photos/2026                 delete everything below photos/2026/, after confirmation
+  objstore rm -r --yes photos                delete a container and its contents
 
-Segments stay where the container keeps versions, which may still be read, and with --keep-segments.
-Exit code 0: gone; 1: some are not, or there was none.
+Segments are kept with --keep-segments, and in a versioned container, because old versions may still be read.
+Exit codes: 0 everything was deleted; 1 some objects could not be deleted, or nothing was found.
 """
 _AT_ONCE = 4
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("places", type=place, nargs="+", metavar="[objstore:]CONTAINER[/NAME]")
-    parser.add_argument("-r", "--recursive", action="store_true", help="everything below NAME; all of a container")
-    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
-    parser.add_argument("--keep-segments", action="store_true", help="of large objects, delete the manifest alone")
-    parser.add_argument("--json", action="store_true", help="one JSON object of what was done")
+    parser.add_argument(
+        "-r", "--recursive", action="store_true", help="delete everything below NAME, or a whole container"
+    )
+    parser.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
+    parser.add_argument("--keep-segments", action="store_true", help="delete only the manifests of large objects")
+    parser.add_argument("--json", action="store_true", help="print the result as one JSON object")
     add_login(parser)
 
 
@@ -44,7 +46,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if not where.container:
             raise CommandError("rm needs a container, or an object in one", code=USAGE)
         if where.is_directory and not arguments.recursive:
-            raise CommandError(f"{where}: all of it is deleted with -r", code=USAGE)
+            raise CommandError(f"{where}: use -r to delete it with all its contents", code=USAGE)
     return with_account(arguments, terminal, lambda account: _remove_all(account, arguments, terminal))
 
 
@@ -85,7 +87,7 @@ def _remove_tree(
     rows = _rows(account, where)
     first = next(rows, None)
     if first is None and where.name:
-        return 0, [(str(where), "nothing has this name, or begins with it and a slash")]
+        return 0, [(str(where), "no such object or folder")]
     if not arguments.yes:
         _ask(where, terminal)
     gone, errors = _run(account, remover, where, itertools.chain([first] if first else [], rows), terminal)
@@ -128,7 +130,7 @@ def _rows(account: Account, where: Place) -> Iterator[Row]:
 def _ask(where: Place, terminal: Terminal) -> None:
     what = printable(str(where))
     if not terminal.can_ask:
-        raise CommandError(f"{what}: nobody to ask whether all of it may go; say --yes", code=USAGE)
+        raise CommandError(f"{what}: cannot prompt without a terminal; add --yes to delete all of it", code=USAGE)
     question = (
         f"delete everything in {what}, and the container" if not where.name else f"delete everything below {what}"
     )

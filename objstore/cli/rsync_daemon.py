@@ -36,7 +36,7 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
         return None
     rsync = shutil.which("rsync")
     if rsync is None:
-        _log.warning("rsync is not installed: replication goes in-band; install it and restart to have it used")
+        _log.warning("rsync is not installed, so replication uses ssync; install rsync and restart to use it")
         return None
     path = directory.etc / rsyncd.FILE_NAME
     try:

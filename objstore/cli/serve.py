@@ -165,7 +165,7 @@ def _add(history: RequestHistory, counts: RequestCounts, *, is_end: bool = False
     try:
         green.ThreadPool(1).run(add)
     except OSError as error:
-        _log.warning("requests of the last minute are not kept: %s", error)
+        _log.warning("cannot save the request history of the last minute: %s", error)
 
 
 def http_server(
@@ -225,7 +225,9 @@ def tls_context(server: ServerFile) -> ssl.SSLContext | None:
         context.load_cert_chain(server.settings.cert_file, server.settings.key_file)
     except (OSError, ssl.SSLError) as error:
         where = f"{server.ini.path}: [DEFAULT] cert_file = {server.settings.cert_file!r}"
-        raise CannotStart([f"{where}: expected PEM files, in plain text, that belong together: {error}"]) from None
+        raise CannotStart(
+            [f"{where}: expected a matching certificate and key in unencrypted PEM files: {error}"]
+        ) from None
     return context
 
 

@@ -30,8 +30,8 @@ _EPILOG = """\
 example:
   objstore-{role} /etc/swift/{role}.conf
 
-Signals: SIGTERM stop, SIGHUP read the configuration again.
-Exit codes: 0 stopped when asked; 78 the configuration cannot be used (each problem is one line).
+Signals: SIGTERM stops the server; SIGHUP reloads the configuration.
+Exit codes: 0 stopped on request; 78 the configuration cannot be used (one line per problem).
 """
 
 
@@ -47,7 +47,7 @@ def run_server(
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     parser = argparse.ArgumentParser(
         prog=f"objstore-{role}",
-        description="Workers that share one port, from one ini file or conf.d directory.",
+        description="Run the server's workers on one shared port, configured by an ini file or a conf.d directory.",
         epilog=_EPILOG.format(role=role),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )

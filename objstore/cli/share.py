@@ -22,13 +22,13 @@ from objstore.core.bucket_naming import Naming
 
 EXAMPLE = """\
 example:
-  objstore share add photos --to family:bob            this user may read what is in the container
-  objstore share add photos --to family --write        all users of the account family, reading and writing
-  objstore share add photos --public                   everybody, without logging in
+  objstore share add photos --to family:bob            let one user read the container
+  objstore share add photos --to family --write        let all users of the account family read and write
+  objstore share add photos --public                   let anyone read without logging in
   objstore share list photos
   objstore share revoke photos --to family:bob         or --public, or --all
 
-Exit code 0: done; 1: it could not be done.
+Exit codes: 0 success; 1 failure.
 """
 _READ, _WRITE = "X-Container-Read", "X-Container-Write"
 _PUBLIC = (f"{REFERRER}*", LISTINGS)
@@ -38,19 +38,25 @@ _TRIES = 3
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=("add", "list", "revoke"))
     parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER")
-    parser.add_argument("--to", action="append", default=[], metavar="ACCOUNT[:USER]", help="may be repeated")
-    parser.add_argument("--public", action="store_true", help="everybody may read and list")
-    parser.add_argument("--write", action="store_true", help="add: they may write and delete, too; revoke: only that")
-    parser.add_argument("--all", action="store_true", help="revoke: everybody's rights")
-    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
-    parser.add_argument("--json", action="store_true", help="list: one JSON object")
+    parser.add_argument(
+        "--to", action="append", default=[], metavar="ACCOUNT[:USER]", help="the account or user (may be repeated)"
+    )
+    parser.add_argument("--public", action="store_true", help="anonymous read and list access")
+    parser.add_argument(
+        "--write", action="store_true", help="add: also grant write and delete access; revoke: revoke only that access"
+    )
+    parser.add_argument("--all", action="store_true", help="revoke: revoke all grants")
+    parser.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
+    parser.add_argument("--json", action="store_true", help="list: print one JSON object")
     add_login(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: Place = arguments.place
     if not where.container or where.name:
-        raise CommandError(f"{where}: rights are those of a container; a single object: objstore temp-url", code=USAGE)
+        raise CommandError(
+            f"{where}: only containers can be shared; for a single object, use: objstore temp-url", code=USAGE
+        )
     wrong = [name for name in arguments.to if not name or "," in name or name.startswith(".") or name != name.strip()]
     if wrong:
         raise CommandError(f"{wrong[0]!r}: expected ACCOUNT or ACCOUNT:USER", code=USAGE)
@@ -59,7 +65,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not (arguments.to or arguments.public or (arguments.all and arguments.action == "revoke")):
         raise CommandError(f"share {arguments.action} needs --to ACCOUNT[:USER] or --public", code=USAGE)
     if arguments.public and arguments.write and arguments.action == "add":
-        raise CommandError("a container that everybody may write is not made here", code=USAGE)
+        raise CommandError("this command does not grant public write access", code=USAGE)
     return with_account(arguments, terminal, lambda account: _change(account, arguments, terminal))
 
 
@@ -92,14 +98,14 @@ def _list(account: Account, where: Place, as_json: bool, terminal: Terminal) -> 
         for entry in entries:
             terminal.say(printable(f"{what:5}  {_shown(entry)}"))
     if not rights.read and not rights.write:
-        terminal.say("shared with nobody")
+        terminal.say("not shared")
     return OK
 
 
 def _shown(entry: str) -> str:
     if entry == _PUBLIC[0]:
-        return f"{entry}  (everybody)"
-    return f"{entry}  (and they may list)" if entry == LISTINGS else entry
+        return f"{entry}  (public)"
+    return f"{entry}  (public listing)" if entry == LISTINGS else entry
 
 
 def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -114,7 +120,7 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
         _apply(account, segments, lambda rights: change(rights, arguments))
     if is_add:
         for name in arguments.to:
-            terminal.say(printable(f"{name} reads it with: objstore ls --account {account.name} {arguments.place}"))
+            terminal.say(printable(f"{name} can read it with: objstore ls --account {account.name} {arguments.place}"))
         if arguments.public:
             terminal.say(f"{account.session.storage_url}/{container}")
         for known in Naming:
@@ -125,13 +131,13 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
 
 def _warn(container: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
     terminal.complain(
-        f"everybody who reaches the cluster will read and list {printable(container)}, without logging in"
+        f"anyone who can reach the cluster will be able to read and list {printable(container)}, without logging in"
     )
     if arguments.yes:
         return
     if not terminal.can_ask:
-        raise CommandError("nobody to ask whether that is meant; say --yes", code=USAGE)
-    if not terminal.confirm("go on?"):
+        raise CommandError("cannot prompt without a terminal; add --yes to confirm", code=USAGE)
+    if not terminal.confirm("continue?"):
         raise CommandError("nothing was changed", code=FAILED)
 
 
@@ -163,7 +169,7 @@ def _apply(account: Account, container: str, change: Callable[[Rights], Rights],
             return naming
         naming = account.post(f"/{container}", wanted.headers()).headers.get(NAMING_HEADER, "")
     if change(Rights.of(_headers(account, container))) != Rights.of(_headers(account, container)):
-        raise CommandError(f"{container}: somebody else is changing its rights; do it again", code=FAILED)
+        raise CommandError(f"{container}: another client is changing its ACLs; try again", code=FAILED)
     return naming
 
 

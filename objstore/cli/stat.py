@@ -14,11 +14,11 @@ from objstore.client.session import Headers
 
 EXAMPLE = """\
 example:
-  objstore stat                          the account: containers, objects, bytes
-  objstore stat photos/2026/cat.jpg      an object: size, type, ETag, metadata
-  objstore stat photos --json            every header as it came
+  objstore stat                          show the account's container, object and byte counts
+  objstore stat photos/2026/cat.jpg      show an object's size, type, ETag and metadata
+  objstore stat photos --json            show all response headers
 
-Exit code 0: it is there; 1: it is not, or the cluster says no.
+Exit codes: 0 success; 1 not found, or the request was refused.
 """
 _SECRET = ("temp-url-key", "x-auth-token", "sync-key")
 _SIZES = ("content-length", "x-account-bytes-used", "x-container-bytes-used")
@@ -27,8 +27,8 @@ _HIDDEN = frozenset({"date", "connection", "x-trans-id", "x-openstack-request-id
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, nargs="?", default=Place(), metavar="[objstore:]CONTAINER[/OBJECT]")
-    parser.add_argument("--json", action="store_true", help="one JSON object of all headers")
-    parser.add_argument("--secrets", action="store_true", help="show keys, too, which are hidden otherwise")
+    parser.add_argument("--json", action="store_true", help="print all headers as one JSON object")
+    parser.add_argument("--secrets", action="store_true", help="also show keys, which are hidden by default")
     add_login(parser)
 
 

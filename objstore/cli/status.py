@@ -26,11 +26,11 @@ EXAMPLE = """\
 example:
   objstore status ~/cluster --json
   objstore status ~/cluster --watch
-  objstore status ~/cluster --requests     what clients asked of the proxy here, hour by hour
-  objstore status ~/cluster --all          drives and reasons of all machines, not of this one alone
-  objstore status https://storage.example.com:8090 --all    from any machine, by the console's address
+  objstore status ~/cluster --requests     show hourly request statistics of this node's proxy
+  objstore status ~/cluster --all          show the drives and problems of all nodes, not only local ones
+  objstore status https://storage.example.com:8090 --all    work remotely, through the console
 
-Exit code 0: OK; 3: DEGRADED, a human should look; 1: DATA AT RISK, or not running; 78: no cluster in DIR.
+Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 DATA AT RISK, or not running; 78 no cluster in DIR.
 """
 DEGRADED = 3
 EXIT_CODES = {Verdict.OK: OK, Verdict.DEGRADED: DEGRADED, Verdict.DATA_AT_RISK: FAILED}
@@ -38,7 +38,7 @@ REASONS_SHOWN = 30
 WATCH_S = 2.0
 _CLEAR = "\x1b[H\x1b[2J"
 _COLUMNS = ("pid", "role", "node", "device", "ports", "state", "restarts")
-_REQUEST_COLUMNS = ("from (UTC)", "requests", "4xx", "5xx", "median", "99 of 100", "received", "sent")
+_REQUEST_COLUMNS = ("from (UTC)", "requests", "4xx", "5xx", "p50", "p99", "received", "sent")
 _DRIVE_COLUMNS = ("node", "state", "drive", "used", "free", "size", "to move", "errors", "problem")
 _HOUR_MINUTES = 60
 _DAEMON_COLUMNS = ("daemon", "node", "state", "passes", "last", "elapsed", "jobs", "failures", "counts")
@@ -46,17 +46,17 @@ _DAEMON_COLUMNS = ("daemon", "node", "state", "passes", "last", "elapsed", "jobs
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_cluster(parser)
-    parser.add_argument("--json", action="store_true", help="one JSON object (with --watch: one per line)")
+    parser.add_argument("--json", action="store_true", help="print one JSON object (with --watch: one per line)")
     parser.add_argument(
         "--watch",
         nargs="?",
         type=_seconds,
         const=WATCH_S,
         metavar="SECONDS",
-        help=f"again every so many seconds ({WATCH_S:g}), until Ctrl-C",
+        help=f"refresh at this interval until Ctrl-C (default: {WATCH_S:g})",
     )
-    parser.add_argument("--requests", action="store_true", help="the last 24 hours of requests, errors and bytes")
-    parser.add_argument("--all", action="store_true", help="of all machines of the cluster, which are asked")
+    parser.add_argument("--requests", action="store_true", help="show requests, errors and bytes for the last 24 hours")
+    parser.add_argument("--all", action="store_true", help="query and report on all nodes of the cluster")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -113,7 +113,7 @@ def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mappi
     if not is_whole:
         return request_day(directory, time.time(), _HOUR_MINUTES), ()
     day, problems = cluster_day(directory, time.time(), _HOUR_MINUTES)
-    return day, [f"without {name}: {problem}" for name, problem in problems.items()]
+    return day, [f"requests of {name} are not included: {problem}" for name, problem in problems.items()]
 
 
 def _say(source: Source, arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -152,8 +152,8 @@ def _request_row(span: Mapping[str, Any]) -> dict[str, Any]:
         "requests": str(span["requests"]),
         "4xx": str(span["refused"]),
         "5xx": str(span["failed"]),
-        "median": median,
-        "99 of 100": slow,
+        "p50": median,
+        "p99": slow,
         "received": bytes_shown(span["received_bytes"], True),
         "sent": bytes_shown(span["sent_bytes"], True),
     }
@@ -215,18 +215,19 @@ def reasons_of(found: Mapping[str, Any]) -> list[Reason]:
 def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
     """None of a console whose release does not say."""
     said = found.get("consistency", ())
-    return [f"  {text}" if index else f"consistency is {text}" for index, text in enumerate(said)]
+    return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(said)]
 
 
 def verdict_lines(worst: Verdict, found: Sequence[Reason]) -> list[str]:
     """The verdict and its first reasons, for a human: last on the screen, where one looks."""
-    lines = [f"verdict: {worst.value}"]
+    assurance = ". No data is known to be at risk." if worst is Verdict.DEGRADED else ""
+    lines = [f"Health: {worst.value}{assurance}"]
     lines += [
-        f"  {'at risk' if reason.severity is Verdict.DATA_AT_RISK else 'degraded'}: {reason.text}"
+        f"  {'At risk' if reason.severity is Verdict.DATA_AT_RISK else 'Degraded'}: {reason.text}"
         for reason in found[:REASONS_SHOWN]
     ]
     if len(found) > REASONS_SHOWN:
-        lines.append(f"  … and {len(found) - REASONS_SHOWN} more; --json has them all")
+        lines.append(f"  … and {len(found) - REASONS_SHOWN} more; --json lists them all")
     return lines
 
 

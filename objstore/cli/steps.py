@@ -46,7 +46,7 @@ def _run(pool: green.ThreadPool, steps: LocalSteps) -> None:
     while True:
         problem = _problem(pool, steps)
         if problem and problem != said:
-            _log.error("no further step of the change: %s", problem)
+            _log.error("cannot run the next step of the ring change: %s", problem)
         said = problem
         green.sleep(ROUND_EVERY_S)
 

@@ -14,21 +14,23 @@ from objstore.client.place import Place
 
 EXAMPLE = """\
 example:
-  objstore tag photos/2026/cat.jpg                              what tags it has
-  objstore tag photos/2026/cat.jpg project=moon owner=ann       adds or changes these; the others stay
+  objstore tag photos/2026/cat.jpg                              show the object's tags
+  objstore tag photos/2026/cat.jpg project=moon owner=ann       set these tags and keep the others
   objstore tag photos/2026/cat.jpg --remove owner
-  objstore tag photos project=moon                              of the container
+  objstore tag photos project=moon                              tag the container
 
-An object has 10 at most, a container 50; keys have up to 128 characters, values up to 256.
-Exit code 0: done; 1: it could not be done.
+An object can have 10 tags and a container 50. A key can have 128 characters and a value 256.
+Exit codes: 0 success; 1 failure.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER[/OBJECT]")
-    parser.add_argument("tags", type=_pair, nargs="*", metavar="KEY=VALUE", help="to add or to change")
-    parser.add_argument("--remove", action="append", default=[], metavar="KEY", help="may be repeated")
-    parser.add_argument("--json", action="store_true", help="one JSON object")
+    parser.add_argument("tags", type=_pair, nargs="*", metavar="KEY=VALUE", help="tags to add or change")
+    parser.add_argument(
+        "--remove", action="append", default=[], metavar="KEY", help="remove this tag (may be repeated)"
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object")
     add_login(parser)
 
 
@@ -41,7 +43,7 @@ def _pair(text: str) -> tuple[str, str]:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.container:
-        raise CommandError("an account has no tags: name a container or an object", code=USAGE)
+        raise CommandError("an account has no tags; specify a container or an object", code=USAGE)
     return with_account(arguments, terminal, lambda account: _tag(account, arguments, terminal))
 
 

@@ -26,13 +26,13 @@ from objstore.middleware.tempurl_link import signed_query
 
 EXAMPLE = """\
 example:
-  objstore temp-url photos/2026/cat.jpg                          to read it, for a day
+  objstore temp-url photos/2026/cat.jpg                          allow reading for one day
   objstore temp-url photos/inbox/new.jpg --method PUT --expires 1h
-  objstore temp-url photos/2026/ --prefix --expires 7d           everything whose name begins with 2026/
-  objstore temp-url photos/cat.jpg --ip-range 192.0.2.0/24       only from there
+  objstore temp-url photos/2026/ --prefix --expires 7d           cover all names that start with 2026/
+  objstore temp-url photos/cat.jpg --ip-range 192.0.2.0/24       allow only clients in this network
 
-Whoever has the link can use it until it expires, or until the key is changed, which ends all links made with it.
-Exit code 0: the link stands on standard output; 1: it could not be made.
+Anyone who has the link can use it until it expires. Changing the key invalidates all links that were signed with it.
+Exit codes: 0 the link was printed on standard output; 1 it could not be created.
 """
 _METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")
 _KEY = "X-Account-Meta-Temp-Url-Key"
@@ -42,20 +42,26 @@ _KEY_BYTES = 24
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
-    parser.add_argument("--method", choices=_METHODS, default="GET", help="what the link is for (%(default)s)")
-    parser.add_argument("--expires", default="1d", metavar="WHEN", help="30m, 7d, 2027-01-31, Unix seconds (1d)")
-    parser.add_argument("--prefix", action="store_true", help="every object whose name begins like this")
-    parser.add_argument("--ip-range", metavar="CIDR", type=_network, help="only for clients from there")
-    parser.add_argument("--digest", choices=sorted(DIGEST_BYTES), default="sha256", help="(%(default)s)")
-    parser.add_argument("--make-key", action="store_true", help="make a key without a question if there is none")
-    parser.add_argument("--json", action="store_true", help="one JSON object: url, method, expires")
+    parser.add_argument(
+        "--method", choices=_METHODS, default="GET", help="HTTP method that the link allows (default: %(default)s)"
+    )
+    parser.add_argument(
+        "--expires", default="1d", metavar="WHEN", help="30m, 7d, 2027-01-31, Unix seconds (default: 1d)"
+    )
+    parser.add_argument("--prefix", action="store_true", help="cover every object whose name starts with OBJECT")
+    parser.add_argument("--ip-range", metavar="CIDR", type=_network, help="allow only clients in this network")
+    parser.add_argument(
+        "--digest", choices=sorted(DIGEST_BYTES), default="sha256", help="signature algorithm (default: %(default)s)"
+    )
+    parser.add_argument("--make-key", action="store_true", help="create a missing signing key without prompting")
+    parser.add_argument("--json", action="store_true", help="print one JSON object: url, method, expires")
     add_login(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: Place = arguments.place
     if not where.container or (not where.name and not arguments.prefix):
-        raise CommandError("temp-url needs CONTAINER/OBJECT; for a whole container say --prefix", code=USAGE)
+        raise CommandError("temp-url needs CONTAINER/OBJECT; for a whole container add --prefix", code=USAGE)
     try:
         expires = expiry(arguments.expires, time.time())
     except ValueError as error:
@@ -67,7 +73,7 @@ def _make(account: Account, expires: int, arguments: argparse.Namespace, termina
     where: Place = arguments.place
     key = _key(account, where, terminal, makes=arguments.make_key)
     if arguments.method in ("GET", "HEAD") and not arguments.prefix and account.head(where.path) is None:
-        terminal.complain(f"{where}: nothing is there yet; the link answers 404 until there is")
+        terminal.complain(f"{where}: the object does not exist yet; the link returns 404 until it does")
     base = urlsplit(account.session.storage_url)
     # The storage URL is quoted; what is signed is not.
     path = f"{unquote(base.path)}/{where.container}/{where.name}"
@@ -87,7 +93,7 @@ def _make(account: Account, expires: int, arguments: argparse.Namespace, termina
     terminal.say(url)
     if terminal.stdout.isatty():
         terminal.complain(
-            f"good for {arguments.method} until {datetime.fromtimestamp(expires, UTC):%Y-%m-%d %H:%M} UTC"
+            f"valid for {arguments.method} until {datetime.fromtimestamp(expires, UTC):%Y-%m-%d %H:%M} UTC"
         )
     return OK
 
@@ -105,10 +111,10 @@ def _key(account: Account, where: Place, terminal: Terminal, *, makes: bool) -> 
     if not makes:
         if not terminal.can_ask:
             raise CommandError(
-                "the account has no key for links (or you may not read it); have one made with --make-key", code=FAILED
+                "the account has no temporary URL key (or you may not read it); create one with --make-key", code=FAILED
             )
-        if not terminal.confirm(f"{account.name} has no key for links; make one?"):
-            raise CommandError("no link without a key", code=FAILED)
+        if not terminal.confirm(f"{account.name} has no temporary URL key; create one?"):
+            raise CommandError("a link cannot be signed without a key", code=FAILED)
     key = secrets.token_urlsafe(_KEY_BYTES)
     account.post("", {_KEY: key})
     return key

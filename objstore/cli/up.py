@@ -34,8 +34,8 @@ example:
   objstore up ~/cluster                                 four nodes, three replicas, http://127.0.0.1:8080
   objstore up ~/cluster --nodes 1 --replicas 1 --port 8081 --detach
 
-What is there is never overwritten: on a directory that has a cluster, up resumes its data, users and keys, and the
-options that describe a new cluster have no effect. SIGHUP reads the configuration again without dropping a request.
+Existing data is never overwritten. If DIR already contains a cluster, up starts it with its data, users and keys, and
+ignores the options that describe a new cluster. SIGHUP reloads the configuration without dropping requests.
 """
 _GRACE_S = 1.3
 _log = logging.getLogger("objstore.up")
@@ -43,10 +43,12 @@ _log = logging.getLogger("objstore.up")
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_directory(parser)
-    parser.add_argument("--detach", action="store_true", help="go to the background as soon as everything serves")
+    parser.add_argument("--detach", action="store_true", help="continue in the background once all servers are ready")
     parser.add_argument("--show-key", action="store_true", help="print the user's key even if this is not a terminal")
-    parser.add_argument("--no-daemons", action="store_true", help="servers only: nothing is repaired meanwhile")
-    parser.add_argument("--no-console", action="store_true", help="without the pages for browsers")
+    parser.add_argument(
+        "--no-daemons", action="store_true", help="run only the servers, without replication or other background repair"
+    )
+    parser.add_argument("--no-console", action="store_true", help="do not start the browser console")
     init.add_plan_arguments(parser)
 
 
@@ -183,7 +185,9 @@ def _make_console(directory: ClusterDirectory, terminal: Terminal) -> None:
         with contextlib.suppress(ConfigError, MembersError):
             console_file.make(directory, Fs())
     except OSError as error:
-        terminal.complain(f"{directory.console_conf}: cannot be written ({error.strerror}): no console for browsers")
+        terminal.complain(
+            f"{directory.console_conf}: cannot be written ({error.strerror}); the browser console is unavailable"
+        )
 
 
 def _check_writable(directory: ClusterDirectory) -> None:
@@ -194,4 +198,4 @@ def _check_writable(directory: ClusterDirectory) -> None:
     except InitError as error:
         raise CommandError(str(error)) from None
     except OSError as error:
-        raise CommandError(f"{error.filename}: cannot be made ({error.strerror})") from None
+        raise CommandError(f"{error.filename}: cannot be created ({error.strerror})") from None

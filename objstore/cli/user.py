@@ -20,20 +20,20 @@ from objstore.middleware.tempauth_users import ADMIN
 
 EXAMPLE = """\
 example:
-  objstore user add ~/cluster photos:alice                    an administrator of the account AUTH_photos
-  objstore user add ~/cluster photos:bob --no-groups          sees what an ACL gives him
-  objstore user groups ~/cluster photos:bob --group .admin    he owns the account from now on
-  objstore user passwd ~/cluster photos:bob                   asks for the new key
+  objstore user add ~/cluster photos:alice                    add an administrator of the account AUTH_photos
+  objstore user add ~/cluster photos:bob --no-groups          add a user who has access only through ACLs
+  objstore user groups ~/cluster photos:bob --group .admin    make the user an owner of the account
+  objstore user passwd ~/cluster photos:bob                   prompt for a new key
   objstore user list ~/cluster
-  objstore user list-keys ~/cluster                           access keys for S3: everybody has one from the start
+  objstore user list-keys ~/cluster                           list S3 access keys; every user starts with one
   objstore user add-key ~/cluster photos:bob --name backup --expires 90d
-  objstore user revoke-key ~/cluster OBJXXXXXXXXXXXXXXXXX     that one only; those of others go on
-  objstore user push ~/cluster photos:bob                     once more to the other nodes, one of which was down
-  objstore user list https://storage.example.com:8090         from any machine, by the console's address
-  objstore user rotate-tokens ~/cluster                       tokens are sealed with another key from now on
+  objstore user revoke-key ~/cluster OBJXXXXXXXXXXXXXXXXX     revoke this access key only
+  objstore user push ~/cluster photos:bob                     send the user again, after another node was down
+  objstore user list https://storage.example.com:8090         work remotely, through the console
+  objstore user rotate-tokens ~/cluster                       encrypt new tokens with a new key
 
-A running proxy takes changes over within a second. Keys are shown on a terminal, or when asked for: objstore user key,
-and for the secret of an access key: objstore user secret.
+A running proxy picks up changes within a second. New keys are shown only on a terminal. To print a key later, use
+objstore user key, or objstore user secret for the secret of an access key.
 """
 _ACTIONS = ("add", "list", "groups", "passwd", "remove", "key", "push", "rotate-tokens", *access_keys.ACTIONS)
 
@@ -41,25 +41,29 @@ _ACTIONS = ("add", "list", "groups", "passwd", "remove", "key", "push", "rotate-
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=_ACTIONS)
     add_cluster(parser)
-    whom = "who it is about; for revoke-key and secret: the ID of an access key"
+    whom = "the user; for revoke-key and secret: the ID of an access key"
     parser.add_argument("user", metavar="ACCOUNT:USER", nargs="?", help=whom)
-    parser.add_argument("--key", help="add, passwd: the key; else one is asked for or made")
+    parser.add_argument("--key", help="add, passwd: the key (default: prompt for one or generate one)")
     parser.add_argument(
         "--group", action="append", dest="groups", help="add, groups: a group (.admin); may be repeated"
     )
     parser.add_argument(
         "--no-groups", action="store_const", const=[], dest="groups", help="add, groups: no group at all"
     )
-    parser.add_argument("--name", help="add-key: what it is for")
-    parser.add_argument("--expires", metavar="WHEN", help="add-key: 90d, 12h, 2027-01-31; never, if not given")
-    parser.add_argument("--drop-old", action="store_true", help="rotate-tokens: end all tokens that were given out")
-    parser.add_argument("--secrets", action="store_true", help="print keys and secrets that are made, also into a file")
-    parser.add_argument("--json", action="store_true", help="list, list-keys: one JSON list; add-key: an object")
+    parser.add_argument("--name", help="add-key: a label for the access key")
+    parser.add_argument("--expires", metavar="WHEN", help="add-key: 90d, 12h, 2027-01-31 (default: never)")
+    parser.add_argument("--drop-old", action="store_true", help="rotate-tokens: invalidate all existing tokens")
+    parser.add_argument(
+        "--secrets", action="store_true", help="print new keys and secrets even if the output is not a terminal"
+    )
+    parser.add_argument(
+        "--json", action="store_true", help="list, list-keys: print a JSON list; add-key: print a JSON object"
+    )
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.drop_old and arguments.action != "rotate-tokens":
-        raise CommandError("--drop-old goes with user rotate-tokens only", code=USAGE)
+        raise CommandError("--drop-old applies only to user rotate-tokens", code=USAGE)
     with console_of(arguments, terminal) as console:
         if console is not None:
             return _run(arguments, terminal, RemoteUsers(console))
@@ -89,9 +93,11 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> 
 def _rotate_tokens(users: AnyUsers, terminal: Terminal, *, drop_old: bool) -> int:
     missed = users.rotate_tokens(drop_old=drop_old)
     if not missed:
-        terminal.say("tokens are made with a new key on every node")
+        terminal.say("all nodes now issue tokens with a new key")
         terminal.say(
-            "whoever had one must log in again" if drop_old else "those made before are good as long as they were"
+            "existing tokens are invalid, so users must log in again"
+            if drop_old
+            else "existing tokens remain valid until they expire"
         )
     return say_missed(missed, terminal)
 
@@ -104,7 +110,7 @@ def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, 
         return users.remove(account, name)
     if arguments.action == "groups":
         if arguments.groups is None:
-            raise CommandError("objstore user groups needs --group, as often as wanted, or --no-groups", code=USAGE)
+            raise CommandError("objstore user groups needs one or more --group options, or --no-groups", code=USAGE)
         return users.change_groups(account, name, tuple(arguments.groups))
     if arguments.action == "add":
         check_seen(arguments, terminal, users, is_given=bool(arguments.key))
@@ -141,7 +147,7 @@ def _new_key(arguments: argparse.Namespace, terminal: Terminal) -> str:
     if not terminal.shows_secrets:
         return new_key()
     key = getpass.getpass("new key: ")
-    if getpass.getpass("once more: ") != key:
+    if getpass.getpass("repeat the key: ") != key:
         raise CommandError("the two keys differ; nothing was changed", code=FAILED)
     return key
 
@@ -150,4 +156,4 @@ def _show_key(user: NewUser, users: AnyUsers, arguments: argparse.Namespace, ter
     if terminal.shows_secrets or arguments.secrets:
         terminal.say(f"{user}: key {user.key}")
     else:
-        terminal.say(f"{user}: a key was made; show it with: objstore user key {users.where} {user}")
+        terminal.say(f"{user}: a key was generated; show it with: objstore user key {users.where} {user}")

@@ -13,18 +13,18 @@ from objstore.client.place import Place
 
 EXAMPLE = """\
 example:
-  objstore versions photos/2026/cat.jpg                            the newest first, with their ids
+  objstore versions photos/2026/cat.jpg                            list the versions and their IDs, newest first
   objstore versions photos/2026/cat.jpg --restore 1797881844.87842
-  swift post photos -H 'X-Versions-Enabled: true'                  has a container keep them
+  swift post photos -H 'X-Versions-Enabled: true'                  enable versioning on a container
 
-Exit code 0: done; 1: there is no such object or version, or the cluster says no.
+Exit codes: 0 success; 1 no such object or version, or the request was refused.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
-    parser.add_argument("--restore", metavar="ID", help="have this version be the current one")
-    parser.add_argument("--json", action="store_true", help="one JSON list")
+    parser.add_argument("--restore", metavar="ID", help="make this version the current one")
+    parser.add_argument("--json", action="store_true", help="print one JSON list")
     add_login(parser)
 
 

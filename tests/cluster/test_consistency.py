@@ -36,7 +36,7 @@ def test_answers_that_promise_nothing_say_so(cluster, container, said):
 @pytest.mark.parametrize("options", [(), ("--all",)])
 def test_status_says_what_is_promised(cluster, options):
     said = cluster.objstore("status", cluster.directory.root, *options)[1]
-    assert "consistency is strong: " in said and "  objects of policy loose are available: " in said
+    assert "Consistency is strong: " in said and "  objects of policy loose are available: " in said
 
 
 def test_storage_servers_say_that_they_take_part(cluster):

@@ -64,7 +64,7 @@ def test_status_tells_how_the_last_pass_of_each_daemon_went(cluster):
     until(has_run, "the updater of n1 has had a pass")
     assert (done[0]["failures"], done[0]["is_complete"]) == (0, True)
     code, output, _ = objstore("status", cluster.directory.root)
-    assert code in (0, 3) and "verdict: " in output
+    assert code in (0, 3) and "Health: " in output
     line = next(line for line in output.splitlines() if line.startswith("object-updater") and " n1 " in line)
     assert " s ago " in line
 
@@ -107,7 +107,7 @@ def test_once_fails_when_something_could_not_be_done(cluster):
     cluster.directory.nodes.joinpath("n1").rmdir()
     done = updater(cluster, "--once")
     assert done.returncode == 1
-    assert "not everything was done" in done.stderr
+    assert "the pass was incomplete" in done.stderr
 
 
 def test_a_daemon_command_without_its_file_says_so(tmp_path):

@@ -120,7 +120,7 @@ def test_a_server_that_does_not_end_in_time_is_said(machine):
     os.kill(pid, signal.SIGSTOP)
     try:
         code, _, error = machine.init("object-updater", "stop", "--kill-wait", "0.3")
-        assert (code, "still there after 0.3 s" in error, is_alive(pid)) == (1, True, True)
+        assert (code, "still running after 0.3 s" in error, is_alive(pid)) == (1, True, True)
         assert machine.init("object-updater", "stop", "-k", "0.3", "--kill-after-timeout")[0] == 0
         assert not is_alive(pid)
     finally:

@@ -48,7 +48,7 @@ def test_a_user_is_made_changed_and_removed(cluster, run):
 
 
 def test_tokens_get_another_key(run):
-    assert "tokens are made with a new key on every node" in run("user", "rotate-tokens", "DIR")[1]
+    assert "all nodes now issue tokens with a new key" in run("user", "rotate-tokens", "DIR")[1]
     assert run("user", "list", "DIR")[0] == 0
 
 
@@ -70,12 +70,12 @@ def test_an_access_key_is_made_and_revoked(cluster, run):
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [
-        (["key", "DIR", "admin:admin"], 1, "shown when they are made"),
-        (["secret", "DIR", "OBJX"], 1, "shown when they are made"),
-        (["add", "DIR", "photos:eve"], 2, "nobody would see what is made; add --secrets"),
+        (["key", "DIR", "admin:admin"], 1, "shown remotely only when they are created"),
+        (["secret", "DIR", "OBJX"], 1, "shown remotely only when they are created"),
+        (["add", "DIR", "photos:eve"], 2, "the new secret would not be shown; add --secrets"),
         (["add-key", "DIR", "admin:admin", "--json"], 2, "add --secrets"),
         (["add-key", "DIR", "admin:admin", "--secrets", "--name", "x" * 101], 2, "--name"),
-        (["add", "DIR", "admin:admin", "--key", "k"], 1, "is there already"),
+        (["add", "DIR", "admin:admin", "--key", "k"], 1, "already exists"),
         (["remove", "DIR", BOSS], 1, "another administrator"),
     ],
     ids=lambda value: value[0] if isinstance(value, list) else None,
@@ -103,7 +103,7 @@ def test_who_is_not_let_in_gets_one_line(cluster, run):
 def test_a_proxy_is_no_console(cluster):
     environ = {"ST_USER": BOSS, "ST_KEY": "k"}
     code, _, error = objstore("user", "list", cluster.endpoint, environ=environ)
-    assert code == 1 and error.startswith(f"objstore: {cluster.endpoint}: no console of objstore")
+    assert code == 1 and error.startswith(f"objstore: {cluster.endpoint}: not an objstore console")
 
 
 def test_a_drive_is_added_drained_and_removed_by_the_same_plan(cluster, run):
@@ -155,7 +155,7 @@ def test_steps_wait_and_a_node_is_held_down_and_started(cluster, run):
     assert Holder(cluster.directory.etc).following().is_paused
     assert run("ring", "resume", "DIR")[0] == 0
     assert not Holder(cluster.directory.etc).following().is_paused
-    assert run("node", "stop", "DIR", "n1")[:2] == (0, "n1: held down\n")
+    assert run("node", "stop", "DIR", "n1")[:2] == (0, "n1: stopped\n")
     until(lambda: run("node", "start", "DIR", "n1")[:2] == (0, "n1: starting\n"), "its processes have ended")
     cluster.wait_ready()
     assert [
@@ -171,11 +171,11 @@ def test_status_says_how_the_cluster_is(run):
         and found["verdict"]
         and {"proxy-server", "console"} <= {row["role"] for row in found["processes"]}
     )
-    assert "verdict: " in run("status", "DIR")[1]
+    assert "Health: " in run("status", "DIR")[1]
     assert "n1" in run("status", "DIR", "--all")[1]
 
 
 @pytest.mark.parametrize("words", [("ring", "push"), ("ring", "rebuild")], ids=" ".join)
 def test_what_is_done_on_a_node_says_so(run, words):
     code, _, error = run(*words, "DIR")
-    assert code == 2 and "this is done on a node, by its directory" in error
+    assert code == 2 and "must be run on a node, with the node's directory" in error

@@ -179,4 +179,4 @@ def test_the_agent_of_a_node_whose_servers_are_units_runs_alone(tmp_path):
 def test_an_agent_needs_a_node_of_several_machines(cluster):
     error = io.StringIO()
     assert agent_server.main([str(cluster.directory.root)], stderr=error) == 78
-    assert "is no node of a cluster of several machines; see: objstore join" in error.getvalue()
+    assert "is not a node of a multi-machine cluster; see: objstore join" in error.getvalue()

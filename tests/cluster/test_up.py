@@ -172,7 +172,7 @@ def test_misspelt_settings_of_all_files_come_in_one_report(cluster):
 def test_a_wrong_order_of_filters_is_refused(cluster):
     cluster.configure("pipeline:main", "pipeline", "copy tempauth catch_errors proxy-server")
     text = "\n".join(start_fails(cluster))
-    assert "expected another order of filters" in text
+    assert "expected a different order of filters" in text
 
 
 def test_secrets_that_do_not_match_the_data_are_refused(cluster):

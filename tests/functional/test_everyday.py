@@ -407,13 +407,13 @@ def test_names_cannot_move_the_cursor(commands, owner, bucket):
         (("cp", "-r", "objstore:c", "objstore:c/backup"), "would copy itself"),
         (("cp", "objstore:/c/o", "/tmp"), "without a slash"),
         (("cp", "objstore:no-such-container/o", "/tmp/x"), "no such object"),
-        (("rm", "c"), "with -r"),
+        (("rm", "c"), "use -r"),
         (("rm", "no-such-container/o"), "no such container"),
         (("stat", "no-such-container"), "there is no such container"),
         (("ls", "no-such-container"), "there is no such container"),
         (("temp-url", "c"), "needs CONTAINER/OBJECT"),
         (("temp-url", "c/o", "--expires", "tomorrow"), "expected 30m"),
-        (("tag", "objstore:"), "name a container"),
+        (("tag", "objstore:"), "specify a container"),
         (("expire", "c", "7d"), "CONTAINER/OBJECT"),
         (("expire", "c/o", "tomorrow"), "or never"),
         (("expire", "no-such-container/o", "7d"), "no such object"),
@@ -447,7 +447,7 @@ def test_a_listing_looks_like_a_directory(commands, owner, bucket):
     assert "2.4K" in commands.ok("ls", "-lh", bucket) and " 2500 " in commands.ok("ls", "-l", bucket)
     until(lambda: bucket in commands.ok("ls").splitlines(), "the container is listed")
     code, _, err = commands("ls", f"{bucket}/none")
-    assert code == 1 and "nothing has this name" in err
+    assert code == 1 and "no such object or folder" in err
 
 
 def test_stat_shows_what_is_there_and_no_keys(commands, owner, bucket):
@@ -467,7 +467,7 @@ def test_rm_asks_and_takes_all_that_is_meant_and_no_more(commands, owner, tmp_pa
     commands.ok("cp", random_file(tmp_path / "big", 2 * SEGMENT), f"objstore:{name}/dir/big", "--segment-size", SEGMENT)
     listed(owner, name, ["dir", "dir/a", "dir/b/c", "dir/big", "dir-2", "line\nbreak"])
     code, _, err = commands("rm", "-r", f"{name}/dir")
-    assert code == 2 and "say --yes" in err
+    assert code == 2 and "add --yes" in err
     commands.ok("rm", "-r", "--yes", f"{name}/dir")
     listed(owner, name, ["dir-2", "line\nbreak"])
     listed(owner, f"{name}_segments", [])
@@ -580,11 +580,11 @@ def test_access_names_the_rule(commands, owner, bucket, endpoint):
 def test_an_object_expires_and_what_is_known_of_it_stays(commands, owner, bucket):
     known = {"X-Object-Meta-Colour": "grün", "Cache-Control": "no-cache", "Content-Language": "de"}
     owner.upload(bucket, "o", b"x", known)
-    assert "deletes itself at" in commands.ok("expire", f"{bucket}/o", "7d")
+    assert "expires at" in commands.ok("expire", f"{bucket}/o", "7d")
     headers = owner.head(bucket, "o").headers
     assert abs(int(headers["x-delete-at"]) - time.time() - 7 * 86400) < 300
     assert [headers["cache-control"], headers["content-language"]] == ["no-cache", "de"]
-    assert "stays" in commands.ok("expire", f"{bucket}/o", "never")
+    assert "does not expire" in commands.ok("expire", f"{bucket}/o", "never")
     headers = owner.head(bucket, "o").headers
     assert "x-delete-at" not in headers and headers["cache-control"] == "no-cache"
 

@@ -50,7 +50,7 @@ def test_a_node_that_is_silent_is_named_once(directory):
     ]
     assert [each["text"] for each in found["reasons"]] == [
         "n2: its agent does not answer",
-        "n3 does not say how it is: no answer",
+        "node n3 did not report its status: no answer",
     ]
 
 

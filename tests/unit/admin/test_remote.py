@@ -100,7 +100,7 @@ def test_a_certificate_is_checked_and_no_key_goes_to_a_place_without_one(tmp_pat
         with pytest.raises(ConsoleError, match="CERTIFICATE_VERIFY_FAILED"):
             ask(web)
         trust = Trust(str(authority.ca_file))
-        with pytest.raises(ConsoleError, match="without TLS"):
+        with pytest.raises(ConsoleError, match="does not use TLS"):
             ask(web, lambda endpoint: PasswordV1(f"{endpoint}/auth/v1.0", "a:b", "k"), trust)
         assert plain.asked == []
         web.answers["/api/v1/users"] = 200, {}, {"users": []}
@@ -111,7 +111,7 @@ def test_a_certificate_is_checked_and_no_key_goes_to_a_place_without_one(tmp_pat
 def test_no_redirect_takes_a_token_or_a_key_along(status):
     with serving({}) as other, serving({"/api/v1/storage": storage()}) as web:
         web.answers["/api/v1/users"] = status, {"Location": f"{other.address}/api/v1/users"}, b""
-        with pytest.raises(ConsoleError, match=f"answered {status}"):
+        with pytest.raises(ConsoleError, match=f"returned {status}"):
             ask(web)
         web.answers["/auth"] = status, {"Location": f"{other.address}/auth"}, b""
         with pytest.raises(ConsoleError, match=f"answered {status}"):
@@ -125,7 +125,7 @@ def test_no_redirect_takes_a_token_or_a_key_along(status):
 def test_an_address_that_is_no_console_is_said_before_anybody_logs_in(answer):
     with (
         serving({"/api/v1/storage": answer}) as web,
-        pytest.raises(ConsoleError, match="no console of objstore") as said,
+        pytest.raises(ConsoleError, match="not an objstore console") as said,
     ):
         ask(web, None)
     assert str(said.value).startswith(web.address)
@@ -134,7 +134,9 @@ def test_an_address_that_is_no_console_is_said_before_anybody_logs_in(answer):
 @pytest.mark.parametrize("answer", [(404, {}, {"error": "there is no such page"}), (200, {}, b"other")], ids=str)
 def test_another_release_is_named_when_it_answers_otherwise(answer):
     with serving({"/api/v1/storage": storage("0.0.9"), "/api/v1/users": answer}) as web:
-        with pytest.raises(ConsoleError, match=f"the cluster runs objstore 0.0.9, this command is of {__version__}"):
+        with pytest.raises(
+            ConsoleError, match=f"the cluster runs objstore 0.0.9, but this command is version {__version__}"
+        ):
             ask(web)
 
 

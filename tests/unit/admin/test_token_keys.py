@@ -71,7 +71,10 @@ def test_the_key_before_the_last_goes_and_with_drop_old_all_go(agents):
 def test_a_node_that_is_away_ends_it_while_the_new_key_makes_no_token(agents):
     (old,) = keys(agents.nodes[0])
     agents.nodes[1].stop()
-    with pytest.raises(UserError, match="n2 has not heard of it: .*; tokens are made as before; .* run it again"):
+    with pytest.raises(
+        UserError,
+        match="n2 did not receive the change: .*; tokens are still issued with the old key; run the command again",
+    ):
         Rotation(agents).run()
     assert keys(agents.nodes[0])[0] == old and keys(agents.nodes[1]) == [old]
     agents.nodes[1].start()
@@ -88,7 +91,7 @@ def test_a_node_that_cannot_follow_in_the_middle_is_named_and_its_tokens_are_ope
     rotation = Rotation(agents)
     rotation.before_second_step = lambda: setattr(agents.nodes[1].agent, "_token_keys", full)
     missed, then = rotation.run()
-    assert "n2 has not heard of it" in missed and "when it is back" in then
+    assert "n2 did not receive the change" in missed and "when they are back" in then
     assert keys(agents.nodes[1])[0] == old and old in keys(agents.nodes[0])
     assert set(keys(agents.nodes[0])) == set(keys(agents.nodes[1]))
 
@@ -127,7 +130,7 @@ def test_on_one_machine_there_is_nobody_to_tell(tmp_path):
     assert code == 0 and "must log in again" in output
     assert 'did="user rotate-tokens --drop-old"' in directory.log_file("changes", "-").read_text()
     code, _, error = objstore("user", "add", directory.root, "a:b", "--drop-old")
-    assert (code, "--drop-old goes with user rotate-tokens only" in error) == (2, True)
+    assert (code, "--drop-old applies only to user rotate-tokens" in error) == (2, True)
 
 
 def test_who_edits_the_file_between_the_steps_loses_nothing(agents):

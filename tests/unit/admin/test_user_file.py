@@ -68,9 +68,9 @@ def test_a_removed_user_is_gone_and_its_neighbours_stay(users, path):
 
 
 def test_what_is_there_already_or_not_there_is_said(users):
-    with pytest.raises(UserError, match="admin:admin is there already"):
+    with pytest.raises(UserError, match="admin:admin already exists"):
         users.add(NewUser("admin", "admin", "k"))
-    with pytest.raises(UserError, match="no user admin:eve; there are: admin:admin, a_b:bob"):
+    with pytest.raises(UserError, match="no user admin:eve; known users: admin:admin, a_b:bob"):
         users.remove("admin", "eve")
 
 

@@ -90,7 +90,11 @@ def test_a_replica_whose_listing_lacks_rows(nodes, proxy):
     assert tool_client("test", 60).ask(node, "DELETE", path, [("X-Timestamp", later)]).is_success
     code, found = audit(nodes, "AUTH_a/c%20d")
     (problem,) = found["problems"]
-    assert (code, problem["path"], problem["text"]) == (1, "AUTH_a/c d/one", "not in this listing of the container")
+    assert (code, problem["path"], problem["text"]) == (
+        1,
+        "AUTH_a/c d/one",
+        "missing from this replica's container listing",
+    )
     assert problem["where"] == where(node)
 
 
@@ -107,7 +111,7 @@ def test_a_server_that_is_away_is_said_and_nothing_more_of_it(nodes, proxy):
         block.release()
     assert code == 1
     assert {problem["where"].rpartition("/")[2] for problem in found["problems"]} == {"sd0"}
-    assert not any("not in this listing" in problem["text"] for problem in found["problems"])
+    assert not any("missing from this replica's" in problem["text"] for problem in found["problems"])
 
 
 @pytest.mark.parametrize("page_rows", [1, 2, 3, 4])

@@ -49,6 +49,6 @@ def test_who_administers_the_cluster_is_told_below_the_consoles_address(director
 
 def test_a_cluster_without_such_a_user_is_told_how_to_make_one(directory):
     objstore("user", "remove", directory.root, "cluster:admin")
-    command = operator(directory, shows_key=False).partition("nobody yet: objstore ")[2]
+    command = operator(directory, shows_key=False).partition("none yet; create one with: objstore ")[2]
     assert objstore(*shlex.split(command))[0] == 0
     assert "cluster:admin" in operator(directory, shows_key=False)

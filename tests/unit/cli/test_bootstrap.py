@@ -62,7 +62,7 @@ def checkout(tmp_path):
     [
         ("case $2 in *version_info*) exit 1;; esac", "Python 3.11 or later is needed as python3"),
         ("case $2 in *ensurepip*) exit 1;; esac", "apt install python3-venv"),
-        ("case $2 in venv) exit 1;; esac", "is the checkout writable"),
+        ("case $2 in venv) exit 1;; esac", "check that the checkout is writable"),
         (
             'case $2 in venv) mkdir -p "$4/bin"; cp /bin/false "$4/bin/python";; esac',
             "is the package registry reachable",

@@ -43,7 +43,10 @@ def test_wrong_usage_is_exit_code_2(capsys):
     ("module", "cause"),
     [
         ("sqlite_version, sqlite_version_info = '3.26.0', (3, 26, 0)", "uses 3.26.0"),
-        ("raise ModuleNotFoundError('No module named _sqlite3')", "was built without any (No module named _sqlite3)"),
+        (
+            "raise ModuleNotFoundError('No module named _sqlite3')",
+            "was built without SQLite (No module named _sqlite3)",
+        ),
     ],
     ids=["too old", "none"],
 )
@@ -141,7 +144,10 @@ def test_commands_on_a_directory_without_a_cluster_say_what_to_do(tmp_path):
     for arguments in (["status"], ["down"], ["user", "list"], ["node", "stop"]):
         tail = ["n1"] if arguments[0] == "node" else []
         code, _, error = objstore(*arguments, tmp_path, *tail)
-        assert (code, error) == (78, f"objstore: {tmp_path}: no cluster here; make one with: objstore up {tmp_path}\n")
+        assert (code, error) == (
+            78,
+            f"objstore: {tmp_path}: no cluster here; create one with: objstore up {tmp_path}\n",
+        )
 
 
 def test_commands_on_a_cluster_that_is_not_running_are_exit_code_1(directory):
@@ -151,7 +157,7 @@ def test_commands_on_a_cluster_that_is_not_running_are_exit_code_1(directory):
 
 
 def test_config_check_is_quiet_about_a_good_cluster_and_lists_what_is_wrong(directory):
-    assert objstore("config", "check", directory) == (0, f"{directory}: nothing is wrong\n", "")
+    assert objstore("config", "check", directory) == (0, f"{directory}: no problems found\n", "")
     file = directory / "etc" / "n2" / "account-server.conf"
     file.write_text(file.read_text().replace("mount_check", "mount_chek"))
     code, _, error = objstore("config", "check", directory)
@@ -162,7 +168,7 @@ def test_config_check_is_quiet_about_a_good_cluster_and_lists_what_is_wrong(dire
 def test_config_check_of_one_file(directory):
     code, output, error = objstore("config", "check", directory / "etc" / "n1" / "object-server.conf")
     assert (code, error) == (0, "")
-    assert "nothing is wrong" in output
+    assert "no problems found" in output
 
 
 def test_two_servers_of_one_port_are_a_problem(directory):
@@ -205,12 +211,12 @@ def test_a_server_command_refuses_a_wrong_file_with_exit_code_78(directory, caps
 @pytest.mark.parametrize(
     ("words", "text"),
     [
-        (["user", "list", "DIR", "--as", "a:b"], "--as goes with the address of a console"),
+        (["user", "list", "DIR", "--as", "a:b"], "--as applies only to the address of a console"),
         (["user", "list", "https://"], "expected https://HOST:PORT"),
-        (["down", "https://storage.example.com:8090"], "this is done on the cluster's own machine"),
-        (["user", "list", "https://storage.example.com:8090/#/users"], "as whom?"),
+        (["down", "https://storage.example.com:8090"], "must be run on a node of the cluster"),
+        (["user", "list", "https://storage.example.com:8090/#/users"], "no credentials were given"),
         (["status", "https://storage.example.com", "--as", "a:b"], "set ST_KEY"),
-        (["ring", "rebuild", "https://storage.example.com:8090", "--yes"], "on a node, by its directory"),
+        (["ring", "rebuild", "https://storage.example.com:8090", "--yes"], "on a node, with the node's directory"),
     ],
     ids=lambda value: " ".join(value) if isinstance(value, list) else "",
 )

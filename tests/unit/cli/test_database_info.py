@@ -120,7 +120,7 @@ def test_where_it_belongs(container, swift_dir):
     code, output, error = run("container", container, "-d", swift_dir, "--json")
     ring = json.loads(output)["ring"]
     assert ring["hash"] == container.stem and sum(not node["is_handoff"] for node in ring["nodes"]) == 3
-    assert (code, f"it belongs into partition {ring['partition']}" in error) == (1, True)
+    assert (code, f"the file belongs in partition {ring['partition']}" in error) == (1, True)
     right = container.parents[3] / str(ring["partition"]) / container.parents[1].name / container.parent.name
     shutil.copytree(container.parent, right)
     assert run("container", right / container.name, "-d", swift_dir)[0] == 0

@@ -97,7 +97,7 @@ def test_storage_servers_that_admit_everybody_are_a_finding(directory):
 
 def test_it_says_what_time_it_is_and_what_that_is_to_s3_clients(directory):
     _, output, _ = objstore("doctor", directory.root)
-    (line,) = [line for line in output.splitlines() if line.startswith("the clock says ")]
+    (line,) = [line for line in output.splitlines() if line.startswith("the clock shows ")]
     assert " UTC, " in line and "RequestTimeTooSkewed" in line and "900 s" in line
     directory.proxy_conf.write_text(directory.proxy_conf.read_text().replace("#s3api", "#s3api\nenabled = no"))
     assert "RequestTimeTooSkewed" not in objstore("doctor", directory.root)[1]

@@ -82,7 +82,7 @@ def test_a_drive_may_be_named_by_its_path_and_a_node_by_nothing_but_its_name(roo
 
 def test_json_has_the_plan_and_whether_it_was_done(root):
     code, _, error = objstore("drive", "drain", root, "n2", "d1", "--json")
-    assert (code, "--yes to do it, or --plan" in error) == (2, True)
+    assert (code, "--yes to apply the change, or --plan" in error) == (2, True)
     planned = json.loads(done("drive", "drain", root, "n2", "d1", "--json", "--plan"))
     assert (planned["applied"], planned["plan"]["version"]) == (False, 1)
     found = json.loads(done("drive", "drain", root, "n2", "d1", "--json", "--yes"))
@@ -133,7 +133,7 @@ def test_a_node_is_drained_and_removed(root):
     done("node", "remove", root, "n4", "--yes")
     assert {zone for zone, _ in drives(root)} == {1, 2, 3}
     code, _, error = objstore("drive", "add", root, "n4", "d1", "--yes")
-    assert (code, "n4 has no drives yet: say its failure domain" in error) == (2, True)
+    assert (code, "n4 has no drives yet: specify its failure domain" in error) == (2, True)
     code, output, _ = objstore("node", "remove", root, "n3", "--lost", "--yes")
     assert (code, "3 replicas need 3 drives" in output) == (1, True)
 
@@ -167,14 +167,14 @@ def test_where_nothing_has_to_move_nobody_is_asked(root):
         (["drive", "drain", "n1", "d9"], 1, "n1/d9 is not in the rings; n1 has d1"),
         (["drive", "replace", "n1", "d1"], 2, "OLD NEW"),
         (["drive", "add", "n1", "d2", "d3"], 2, "OLD NEW"),
-        (["drive", "drain", "n1", "d1", "--weight", "3"], 2, "--weight goes with drive add only"),
-        (["drive", "drain", "n1", "d1", "--lost"], 2, "--lost goes with"),
+        (["drive", "drain", "n1", "d1", "--weight", "3"], 2, "--weight applies only to drive add"),
+        (["drive", "drain", "n1", "d1", "--lost"], 2, "--lost applies only to"),
         (["drive", "add", "n1", "d2", "--weight", "-1"], 2, "expected a number above 0"),
         (["drive", "add", "n1", "d2", "--weight", "nan"], 2, "expected a number above 0"),
         (["drive", "add", "n1", "d2", "--zone", "7"], 2, "n1 is in zone 1"),
         (["drive", "add", "n1", "d 2"], 1, "'d 2': expected the name of a drive"),
-        (["drive", "drain", "n1", "d1", "--keep-data"], 2, "--keep-data goes with"),
-        (["node", "drain", "n1", "--lost"], 2, "--lost goes with node remove"),
+        (["drive", "drain", "n1", "d1", "--keep-data"], 2, "--keep-data applies only to"),
+        (["node", "drain", "n1", "--lost"], 2, "--lost applies only to node remove"),
     ],
 )
 def test_what_makes_no_sense_says_why_and_changes_nothing(root, words, code, text):
@@ -249,8 +249,11 @@ class Breaking:
 @pytest.mark.parametrize(
     ("error", "said"),
     [
-        (ChannelError("10.0.0.1:6199 does not answer"), "it may have been done or not; see: objstore ring status"),
-        (OSError(errno.ENOSPC, "No space left on device"), "it may have been done or not; see: objstore ring status"),
+        (ChannelError("10.0.0.1:6199 does not answer"), "may or may not have been applied; see: objstore ring status"),
+        (
+            OSError(errno.ENOSPC, "No space left on device"),
+            "may or may not have been applied; see: objstore ring status",
+        ),
         (VersionConflict(1, 2), "nothing was changed"),
         (ChangeRefused("no"), "refused: no"),
     ],

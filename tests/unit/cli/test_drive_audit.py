@@ -59,7 +59,7 @@ def test_which_disks_are_unmounted(counts, limit, unmounted):
 
 def test_most_disks_at_once_are_no_fault_of_the_disks():
     found, done, (problem,) = judged({"sdb1": 1, "sdc": 1})
-    assert done == [] and "2 of 3 disks have errors: nothing is unmounted" in problem
+    assert done == [] and "2 of 3 drives have errors, so none was unmounted" in problem
     assert [disk.is_bad for disk in found] == [True, True, False]
 
 
@@ -128,6 +128,6 @@ def test_no_section_no_file_no_log(conf, tmp_path):
     assert "a section [drive-audit]" in run(tmp_path / "empty.conf")[2]
     (tmp_path / "kern.log").unlink()
     code, _, error = run(conf)
-    assert (code, "no log; see log_file_pattern" in error) == (1, True)
+    assert (code, "no log file matches; check log_file_pattern" in error) == (1, True)
     (tmp_path / "kern.log").mkdir()
     assert "cannot be read (Is a directory)" in run(conf)[2]

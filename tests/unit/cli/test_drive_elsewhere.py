@@ -120,9 +120,9 @@ def test_a_node_that_does_not_answer_is_believed_empty_by_nobody(nodes):
     second.stop()
     before = drives(first)
     code, _, error = run(third, "drive", "remove", "n2", "d1", "--yes")
-    assert (code, "Connection refused" in error, "say --lost" in error) == (1, True, True)
+    assert (code, "Connection refused" in error, "add --lost" in error) == (1, True, True)
     code, _, error = run(third, "node", "remove", "n2", "--yes")
-    assert (code, "nobody can look at n2" in error) == (1, True)
+    assert (code, "cannot inspect the drives of n2" in error) == (1, True)
     assert drives(first) == before
 
 

@@ -56,7 +56,7 @@ def test_who_logs_in_where(words, environ, found):
 @pytest.mark.parametrize(
     ("words", "environ", "said"),
     [
-        ([], {}, "which cluster?"),
+        ([], {}, "no cluster was specified"),
         (["--auth", "http://h/"], {}, "--user"),
         (["--auth", "http://h/", "--user", "a:u"], {}, "--key"),
         ([], {"OS_AUTH_URL": "http://id"}, "OS_USERNAME and OS_PASSWORD and OS_PROJECT_NAME"),
@@ -74,7 +74,7 @@ def test_a_directory_of_up_says_where_and_who(tmp_path):
     found = chosen(["--cluster", str(tmp_path / "c")], TEMPAUTH)
     assert isinstance(found, PasswordV1) and found.user == "admin:admin" and found.url.startswith("http://127.0.0.1:")
     assert found.key == objstore("user", "key", tmp_path / "c", "admin:admin")[1].strip()
-    with pytest.raises(CommandError, match="no user x:y; there are: admin:admin"):
+    with pytest.raises(CommandError, match="no user x:y; known users: admin:admin"):
         chosen(["--cluster", str(tmp_path / "c"), "--user", "x:y"], {})
 
 

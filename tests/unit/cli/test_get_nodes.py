@@ -90,7 +90,7 @@ def test_the_commands_it_prints_are_whole(swift_dir):
 @pytest.mark.parametrize(
     "words, code, complaint",
     [
-        ([], 2, "name a ring file"),
+        ([], 2, "specify a ring file"),
         (["-d", ".", "AUTH_a", "c", "o"], 2, "expected a ring file first"),
         (["object.ring.gz"], 2, "either a name or a partition"),
         (["object.ring.gz", "AUTH_a", "c", "o", "-p", "1"], 2, "either a name or a partition"),

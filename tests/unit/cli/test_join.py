@@ -62,7 +62,7 @@ def test_init_says_what_is_wrong_and_leaves_nothing(tmp_path, ports, arguments, 
 
 def test_a_zone_without_drives_is_wrong_usage(tmp_path):
     code, _, error = objstore("init", tmp_path / "c", "--zone", "z1")
-    assert code == 2 and "--zone and --drives go together" in error
+    assert code == 2 and "--zone and --drives must be used together" in error
 
 
 @pytest.mark.parametrize(
@@ -90,14 +90,14 @@ def test_join_never_touches_a_directory_that_is_a_node(tmp_path, ports):
     init(tmp_path, ports)
     words = ["join", "127.0.0.1:6199", "--token", TOKEN, "--zone", "z2", "--drives", tmp_path / "d1"]
     code, _, error = objstore(*words, "--dir", tmp_path / "c1")
-    assert code == 78 and "a node is here already" in error
+    assert code == 78 and "already contains a node" in error
 
 
 def test_tokens_and_holders_are_for_clusters_of_several_machines(tmp_path):
     objstore("init", tmp_path / "c", "--port", 0, "--nodes", 1)
     for action in ("token", "holder"):
         code, _, error = objstore("node", action, tmp_path / "c")
-        assert code == 78 and "a cluster that others can join is made by: objstore init DIR --zone" in error
+        assert code == 78 and "create a cluster that other nodes can join with: objstore init DIR --zone" in error
 
 
 def test_a_pipe_gets_the_token_alone_and_another_each_time(tmp_path):
@@ -126,9 +126,9 @@ def test_ring_status_names_nodes_and_their_rings(tmp_path):
         for words, code_wanted in ((["--plan"], 1), ([], 2), (["--json"], 2)):
             code, output, error = agents.blocking(objstore, "ring", "push", second.directory.root, *words)
             assert code == code_wanted and second.ring() == by_hand, output + error
-            assert "replace what was put there by hand:\n  n2: object.ring.gz" in output or "--json" in words
+            assert "replace these manually installed rings:\n  n2: object.ring.gz" in output or "--json" in words
         code, output, error = agents.blocking(objstore, "ring", "push", second.directory.root, "--yes")
-        assert code == 0 and "n2: has them" in output, error
+        assert code == 0 and "n2: up to date" in output, error
         assert second.ring() == first.ring()
         code, output, error = agents.blocking(objstore, "ring", "push", second.directory.root)
         assert code == 0 and "plan" not in output, error
@@ -164,7 +164,7 @@ def test_builders_are_made_anew_on_the_holder_only(tmp_path):
         agents.first()
         second = agents.join("z2")
         code, _, error = agents.blocking(objstore, "ring", "rebuild", second.directory.root, "--yes")
-        assert code == 78 and "another node holds the builders; when that one is lost: objstore node holder" in error
+        assert code == 78 and "is the ring coordinator; if that node is lost, run: objstore node holder" in error
         assert not list(second.etc.glob("*.builder"))
 
 

@@ -74,10 +74,10 @@ def test_a_tombstone_and_a_post(tmp_path, data):
 @pytest.mark.parametrize(
     "body, options, code, complaints",
     [
-        (b"hellO", [], 1, ["the MD5 of its body is"]),
+        (b"hellO", [], 1, ["the MD5 of the body is"]),
         (b"hellO", ["-n"], 0, []),
-        (b"hell", [], 1, ["it holds 4 bytes, its metadata says 5", "the MD5 of its body is"]),
-        (b"", ["-n"], 1, ["it holds 0 bytes"]),
+        (b"hell", [], 1, ["the file has 4 bytes, but its Content-Length is 5", "the MD5 of the body is"]),
+        (b"", ["-n"], 1, ["the file has 0 bytes"]),
     ],
     ids=["flipped", "flipped, not read", "cut", "empty"],
 )
@@ -96,7 +96,7 @@ def test_a_file_in_the_wrong_partition_and_directory(data, swift_dir):
     assert (found["hash"], found["policy_index"]) == (ADDRESS.hash_hex, 0)
     assert len(found["primaries"]) == 3
     wrong = found["partition"] != 5
-    assert (code, f"it belongs into partition {found['partition']}" in error) == (int(wrong), wrong)
+    assert (code, f"the file belongs in partition {found['partition']}" in error) == (int(wrong), wrong)
     moved = data.parents[2] / "abc" / ("0" * 32)
     shutil.copytree(data.parent, moved)
     assert f"its name hashes to {ADDRESS.hash_hex}" in run(moved / data.name, "-d", swift_dir)[2]

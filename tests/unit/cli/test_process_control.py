@@ -79,7 +79,7 @@ def directory(tmp_path):
         (["object.7", "start"], 1, "no configuration number 7"),
         (["proxy", "object-updater", "status"], 1, "proxy-server: no configuration in"),
         (["main", "stop", "--strict"], 1, "proxy-server: no configuration in"),
-        (["container-*", "stop"], 1, "no configuration of what was asked for"),
+        (["container-*", "stop"], 1, "no configuration found for the specified servers"),
     ],
 )
 def test_what_is_wrong_is_said(directory, words, code, expected):
@@ -95,7 +95,7 @@ def test_what_does_not_run_is_stopped_already(directory, words):
 
 def test_a_server_has_no_single_pass(directory):
     code, output, _ = run(directory, "object", "once")
-    assert (code, output) == (0, "object-server: a server has no single pass; left out\n")
+    assert (code, output) == (0, "object-server: skipped, because only daemons can run a single pass\n")
 
 
 def test_a_run_directory_that_cannot_be_made_is_said(directory):

@@ -171,7 +171,7 @@ def test_a_server_of_another_kind_is_named(nodes):
     nodes.add(server="container-server/1")
     nodes.ring()
     code, output, _ = nodes.run("--validate-servers")
-    assert (code, f"!! 127.0.0.1:{nodes.ports[0]}: it is container-server/1" in output) == (1, True)
+    assert (code, f"!! 127.0.0.1:{nodes.ports[0]}: wrong server type: container-server/1" in output) == (1, True)
 
 
 @pytest.mark.parametrize(
@@ -192,11 +192,11 @@ def test_only_some_hosts_are_asked(nodes, words, index):
     ("words", "code", "said"),
     [
         ([], 2, "expected a check"),
-        (["account", "-a"], 2, "--async: account servers are not asked for that"),
+        (["account", "-a"], 2, "--async: not available for account servers"),
         (["-l", "--policy", "tin"], 2, "no such policy"),
         (["account", "-l", "--policy", "gold"], 2, "only objects have policies"),
         (["-l", "--timeout", "0"], 2, "--timeout 0"),
-        (["-l", "--region", "9"], 78, "no host is left"),
+        (["-l", "--region", "9"], 78, "no host matches"),
         (["container", "-l"], 78, "container.ring.gz"),
     ],
 )

@@ -170,7 +170,8 @@ def test_search_by_options(ring):
 
 
 @pytest.mark.parametrize(
-    ("words", "reason"), [(["z9"], "no device matches"), ([], "which devices"), (["z1:x"], "describes no device")]
+    ("words", "reason"),
+    [(["z9"], "no device matches"), ([], "no devices were specified"), (["z1:x"], "describes no device")],
 )
 def test_a_search_without_a_result_is_an_error(ring, words, reason):
     assert ring("search", *words) == 2

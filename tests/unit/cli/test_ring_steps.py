@@ -56,7 +56,7 @@ def nodes(tmp_path):
         nodes = Nodes(agents)
         assert nodes.run(3, "drive", "add", "n2", "d2", "--yes")[0] == 0
         code, output = nodes.run(3, "drive", "drain", "n2", "d1", "--yes")
-        assert (code, "the next step follows by itself when everything is in its place" in output) == (0, True)
+        assert (code, "the next step starts automatically when replication has caught up" in output) == (0, True)
         yield nodes
 
 
@@ -97,7 +97,7 @@ def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, m
 
 def test_steps_are_paused_and_resumed_from_any_node(nodes):
     code, output = nodes.run(3, "ring", "pause")
-    assert (code, "wait for: objstore ring resume" in output) == (0, True)
+    assert (code, "resume them with: objstore ring resume" in output) == (0, True)
     before = nodes.draining()
     for _ in range(2):
         nodes.settle(1, 2, 3)
@@ -126,9 +126,9 @@ def root(tmp_path):
 
 def test_in_one_directory_steps_are_paused_and_resumed_too_and_nothing_follows_while_it_rests(root):
     text = json.loads(objstore("ring", "status", root, "--json")[1])["steps"]
-    assert "not yet: n1, n2, n3, n4; nothing follows before this runs: objstore up" in text
+    assert "not yet: n1, n2, n3, n4; no step starts until the cluster is running: objstore up" in text
     code, output, _ = objstore("ring", "pause", root)
-    assert (code, "wait for: objstore ring resume" in output) == (0, True)
+    assert (code, "resume them with: objstore ring resume" in output) == (0, True)
     assert "steps: paused" in objstore("ring", "status", root)[1]
     assert objstore("ring", "resume", root)[0] == 0
     assert "steps: the next step follows when" in objstore("ring", "status", root)[1]
@@ -136,4 +136,4 @@ def test_in_one_directory_steps_are_paused_and_resumed_too_and_nothing_follows_w
 
 def test_the_plan_says_how_the_next_step_follows_in_one_directory(root):
     output = objstore("drive", "drain", root, "n3", "d1", "--yes")[1]
-    assert "the next step follows by itself when everything is in its place, while objstore up runs" in output
+    assert "the next step starts automatically when replication has caught up, while objstore up runs" in output

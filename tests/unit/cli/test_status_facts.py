@@ -200,7 +200,10 @@ def test_what_a_disk_says_of_itself(tmp_path):
 def test_many_reasons_are_cut_with_a_hint():
     found = [Reason(Verdict.DEGRADED, "disk", "n1", f"d{index}") for index in range(40)]
     lines = verdict_lines(Verdict.DEGRADED, found)
-    assert (lines[0], lines[-1]) == ("verdict: DEGRADED", "  … and 10 more; --json has them all")
+    assert (lines[0], lines[-1]) == (
+        "Health: DEGRADED. No data is known to be at risk.",
+        "  … and 10 more; --json lists them all",
+    )
 
 
 def test_the_exit_code_is_that_of_the_verdict():

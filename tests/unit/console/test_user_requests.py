@@ -48,9 +48,9 @@ def test_users_are_limited_and_removed(ask, directory):
     ("method", "path", "body", "status", "text"),
     [
         ("POST", "users", {"user": "nobody", "groups": []}, 409, "expected ACCOUNT:USER"),
-        ("POST", "users", {"user": OWNER, "groups": []}, 409, "is there already"),
+        ("POST", "users", {"user": OWNER, "groups": []}, 409, "already exists"),
         ("POST", "users", {"user": "a:b", "groups": "x"}, 400, "groups"),
-        ("POST", "users", {"user": "a:b", "groups": ["two words"]}, 409, "no white space"),
+        ("POST", "users", {"user": "a:b", "groups": ["two words"]}, 409, "may not contain white space"),
         ("POST", "users", {"user": "a:b", "groups": [""]}, 409, "a group has a name"),
         ("POST", "users", None, 400, "expected JSON"),
         ("PUT", f"users/{BOSS}", {"groups": [".admin"]}, 409, "another administrator"),

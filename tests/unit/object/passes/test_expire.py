@@ -539,7 +539,7 @@ class TestContainerDeleter:
             expiry.nodes.replace(node, "container", refusing)
         code, said, error = self.delete(expiry, "AUTH_a", "c", "--marker", "a")
         assert (code, said) == (1, "0 objects queued for deletion\n")
-        assert 'go on with: --marker "a"' in error
+        assert 'resume with: --marker "a"' in error
 
     @pytest.mark.parametrize("words", [("AUTH_a",), ("AUTH_a/x", "c"), ("AUTH_a", "c", "--timestamp", "soon")])
     def test_what_makes_no_sense_is_wrong_usage(self, expiry, words):
