@@ -1,4 +1,4 @@
-"""What administrators change in a cluster, the same for the commands and for the browser console: users and their keys.
+"""Administration of a cluster's users, keys, nodes, drives and rings, shared by the commands and the browser console.
 
-Nothing here talks to a terminal or a browser. Every change is noted with its author (journal.py).
+Nothing in this package interacts with a terminal or a browser. Every change is recorded with its author (journal.py).
 """

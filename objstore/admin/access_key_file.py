@@ -1,6 +1,6 @@
-"""The access keys in a proxy's file, in the sections of the filters that know users: tempauth, and ldapauth.
+"""The access keys in a proxy's configuration, which are stored in the sections of tempauth and ldapauth.
 
-What a line means, and why none is ever removed: middleware/tempauth_keys.
+middleware/tempauth_keys.py describes the line format and explains why lines are never removed.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ LDAPAUTH = "ldapauth"
 
 
 class AccessKeyFile:
-    """Changes are written at once."""
+    """An editor for the access keys. Changes are written immediately."""
 
     def __init__(self, tempauth: SectionFile | None, ldapauth: SectionFile | None, key: bytes) -> None:
-        """One of the sections at least. key: tempauth_keys.cluster_key()."""
+        """Requires at least one of the two sections. `key` is the result of tempauth_keys.cluster_key()."""
         self._tempauth = tempauth
         self._sections = [each for each in (tempauth, ldapauth) if each is not None]
         self._key = key
 
     @classmethod
     def open(cls, directory: ClusterDirectory, fs: Fs) -> AccessKeyFile:
-        """Raises ConfigError, also when no filter knows users."""
+        """Opens the proxy's configuration. Raises ConfigError if it is unusable or has neither filter."""
         path = directory.proxy_conf
         tempauth, ldapauth = (SectionFile.of_filter(path, name, fs) for name in (TEMPAUTH, LDAPAUTH))
         if tempauth is None and ldapauth is None:
@@ -39,34 +39,37 @@ class AccessKeyFile:
         return cls(tempauth, ldapauth, cluster_key(load_cluster(directory.etc).secrets))
 
     def pairs(self) -> list[KeyPair]:
-        """Default ones first; without those that were revoked."""
+        """Returns the access keys that are not revoked, with the default keys first."""
         defaults = {pair.id: pair for pair in (default_pair(self._key, user) for user in self._users())}
         return [pair for pair in (defaults | {line.id: line for line in self.lines()}).values() if not pair.is_revoked]
 
     def find(self, key_id: str) -> KeyPair:
-        """Raises UserError."""
+        """Returns the access key with this ID. Raises UserError if there is none."""
         for pair in self.pairs():
             if pair.id == key_id:
                 return pair
         raise UserError(f"there is no access key {key_id}; see: objstore user list-keys")
 
     def check_user(self, identity: str) -> None:
-        """Raises UserError for who cannot be a user. Whom only a directory knows is believed to be one."""
+        """Raises UserError if the user cannot exist. With ldapauth, any name is assumed to be a directory user."""
         if not self.has_user(identity) and self._sections == [self._tempauth]:
             known = ", ".join(user.identity for user in self._users())
             raise UserError(f"no user {identity}; known users: {known or 'none'}")
 
     def has_user(self, identity: str) -> bool:
-        """Whether somebody is a user of tempauth."""
+        """Returns whether tempauth has this user."""
         return any(user.identity == identity for user in self._users())
 
     def lines(self, identity: str = "") -> list[KeyPair]:
-        """Pairs that have a line, revoked ones too. identity: only this user's."""
+        """Returns the access keys that have a line in the file, including revoked ones, optionally for one user
+        only."""
         return [pair for _, pair, _ in self._lines() if identity in ("", pair.identity)]
 
     def put(self, pair: KeyPair) -> None:
-        """Have a pair, unless it was revoked before; or have it revoked. Raises UserError for one that cannot be a
-        line."""
+        """Adds an access key or records its revocation. A revoked key stays revoked.
+
+        Raises UserError if the key cannot be written as a line.
+        """
         try:
             is_whole = KeyPair.parse(pair.option, pair.value) == pair
         except ValueError as error:
@@ -84,13 +87,17 @@ class AccessKeyFile:
         section.insert(f"{pair.option} = {pair.value}", own[-1] if own else None)
 
     def revoke_all(self, identity: str) -> None:
-        """Those of a user of tempauth who is removed: whoever has the name later does not inherit them."""
+        """Revokes the keys of a tempauth user who is being removed, so that a later user of that name does not inherit
+        them."""
         for section, pair, entry in list(self._lines()):
             if section is self._tempauth and pair.identity == identity and not pair.is_revoked:
                 section.replace(entry, pair.revoked().value)
 
     def _section_for(self, identity: str) -> SectionFile:
-        """Of the filter that knows the user. Whom tempauth does not know, the directory may: it is not asked."""
+        """Returns the section for the user's keys.
+
+        A user whom tempauth lacks is assigned to ldapauth without an LDAP query.
+        """
         return self._sections[0 if self.has_user(identity) else -1]
 
     def _users(self) -> list[User]:

@@ -1,4 +1,4 @@
-"""How a whole cluster is, as JSON values: node_report() of every machine, put together, with one verdict."""
+"""The status of a whole cluster as JSON values, merged from every node's node_report() into one health result."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 
 ANSWER_S = 4.0
-"""For the other machines together; a report takes up to three where a disk stalls."""
+"""The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
 _LIST_MAX = 10_000
 _TEXT_MAX = 4096
-_OF_ALL = ("copies", "ring")
-"""Reasons about all machines: every one has them."""
+_CLUSTER_WIDE = ("copies", "ring")
+"""The kinds of reason that concern the whole cluster, and that every node therefore reports."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Finding:
-    """A reason with the step that helps. machine: whose shell the step is for, "" for this one."""
+    """A reason with its suggested fix. `machine` names the node on which to run the fix, or is "" for this node."""
 
     reason: Reason
     step: str
@@ -37,17 +37,21 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """`verdict`, `reasons`, `consistency`, `nodes`. A node that does not answer has the state "silent" and says why in
-    `problem`. Blocks for ANSWER_S longer than node_report() at most. Raises control.NotRunning."""
+    """Returns a report with the keys `verdict`, `reasons`, `consistency` and `nodes`.
+
+    An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
+    RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
+    """
     here = node_report(directory)
     others: Answers[Fields] = Answers()
-    with contextlib.suppress(DomainError):  # Why nobody knows the others is among the reasons.
+    with contextlib.suppress(DomainError):  # The local reasons already explain why the other nodes are unknown.
         others = ask_others(directory, lambda client, node: checked(client.report(node, "status")), ANSWER_S)
     return put_together(directory, here, others)
 
 
 def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: Answers[Fields]) -> dict[str, Any]:
-    """As cluster_report(). mine: of this machine. others: checked() reports."""
+    """Builds the result of cluster_report() from the local report `mine` and the validated reports of the other
+    nodes."""
     here = Fields(mine, "status")
     found = list(_reasons(here))
     if others.good:
@@ -63,21 +67,21 @@ def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: A
         if not any(finding.reason.what == "unknown" and finding.reason.node == name for finding in found)
     ]
     found.sort(key=lambda finding: finding.reason.severity is not Verdict.DATA_AT_RISK)
-    silent = [
+    unresponsive = [
         {"name": name, "state": "silent", "problem": problem, "drives": [], "daemons": []}
         for name, problem in others.problems.items()
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
     return {
         "verdict": verdict(finding.reason for finding in found).value,
-        "reasons": [_shown(finding) for finding in found],
+        "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, [finding.reason for finding in found]),
-        "nodes": sorted([*nodes, *silent], key=lambda node: (len(node["name"]), node["name"])),
+        "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
 
 
 def checked(report: Fields) -> Fields:
-    """Of another machine, which may run another release. Raises BadFields."""
+    """Validates the report of another node, which may run a different release. Raises BadFields."""
     list(_reasons(report))
     for node in report.objects("nodes", NODES_MAX):
         node.text("name")
@@ -104,16 +108,18 @@ def _reasons(report: Fields, machine: str = "") -> Iterator[_Finding]:
 
 
 def _is_its_own(reason: Reason, report: Fields) -> bool:
-    """Whether a machine speaks of itself, and not of what it has heard of others."""
+    """Returns whether a reason concerns the reporting node itself, as opposed to second-hand information about
+    others."""
     if reason.what == "unknown":
         return reason.node in {node.text("name") for node in report.objects("nodes", NODES_MAX)}
-    return reason.what not in _OF_ALL
+    return reason.what not in _CLUSTER_WIDE
 
 
 def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> Iterator[_Finding]:
-    """Of partitions that miss copies on several machines, none of those knows it."""
+    """Counts missing replicas across all reports, because no single node sees the losses on the others."""
     lost = {each for report in reports for each in _lost(report)}
-    with contextlib.suppress(DomainError, ConfigError, OSError):  # What is wrong with rings is a reason already.
+    # Problems with the rings are already among the reasons.
+    with contextlib.suppress(DomainError, ConfigError, OSError):
         copies = tuple(copies_left(Rings(directory).rings, lost))
         yield from (_finding_here(reason, directory) for reason in reasons(Facts(copies=copies), 0))
 
@@ -127,7 +133,7 @@ def _finding_here(reason: Reason, directory: ClusterDirectory) -> _Finding:
     return _Finding(reason, shown_reason(reason, str(directory.root))["step"])
 
 
-def _shown(finding: _Finding) -> dict[str, str]:
+def _to_json(finding: _Finding) -> dict[str, str]:
     reason = finding.reason
     return {
         "severity": reason.severity.value,

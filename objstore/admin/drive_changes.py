@@ -1,6 +1,7 @@
-"""Changes of drives as an administrator asks for them: with what has to be known for the plan, and done before it.
+"""Drive changes that an administrator requests, with the data needed to plan them and the preparation they require.
 
-A ChangeRequest is what somebody typed or sent; wanted() makes a Wanted of it where the cluster's files are.
+A ChangeRequest holds the administrator's input. resolve_change() converts it to a ResolvedChange on a node that has the
+cluster's files.
 """
 
 from __future__ import annotations
@@ -37,7 +38,10 @@ WEIGHT_MAX = 1e12
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """prepare(): makes the drive ready that is to join; the rings may name it afterwards. None: none joins."""
+    """A change that is ready to be planned.
+
+    prepare: Prepares the new drive, after which the rings may include it. It is None if no drive is added.
+    """
 
     change: Change
     usage: Usage
@@ -45,13 +49,19 @@ class Wanted:
 
 
 class WrongZone(DomainError):
-    """A node's drives share a zone, and the one that was said, or that none was, does not fit."""
+    """The zone is missing or differs from the zone that all drives of the node share."""
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeRequest:
-    """action: of ACTIONS. by: replace: the new drive. is_lost: replace, remove, remove-node: what was there is gone.
-    may_have_data: add, replace: the new drive. weight, zone: add; None: as the node's other drives."""
+    """A change as the administrator specified it.
+
+    action: One of ACTIONS.
+    by: For replace, the new drive.
+    is_lost: For replace, remove and remove-node, the old data is permanently lost.
+    may_have_data: For add and replace, the new drive may already contain data.
+    weight, zone: For add. None means the same as the node's other drives.
+    """
 
     action: str
     node: str = ""
@@ -63,13 +73,13 @@ class ChangeRequest:
     zone: int | None = None
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has. What is as usual is left out."""
+        """Returns the fields as JSON values, omitting those that have their default."""
         return {field.name: value for field in fields(self) if (value := getattr(self, field.name)) != field.default}
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedDrive:
-    """What a drive, NODE/DRIVE, gets and gives away: partition replicas of all rings together, and their bytes."""
+    """The partition replicas that a drive (NODE/DRIVE) gains and loses across all rings, and their size in bytes."""
 
     name: str
     gains: int
@@ -78,7 +88,7 @@ class PlannedDrive:
 
 
 def wanted(rings: Rings, request: ChangeRequest) -> Wanted:
-    """Raises UnknownNode, WrongZone, Unseen."""
+    """Resolves a request against the cluster's rings. Raises UnknownNode, WrongZone or DriveUnreachable."""
     if request.action == "continue":
         return Wanted(Continue(), rings.usage())
     node, drive, is_lost = rings.node(request.node), request.drive, request.is_lost
@@ -99,22 +109,22 @@ def wanted(rings: Rings, request: ChangeRequest) -> Wanted:
     raise AssertionError(f"{request.action} is none of ACTIONS")
 
 
-def _zone(rings: Rings, node: NodeAddress, said: int | None) -> tuple[int, int]:
-    """(region, zone)."""
+def _zone(rings: Rings, node: NodeAddress, requested: int | None) -> tuple[int, int]:
+    """Returns (region, zone) for a new drive. Raises WrongZone."""
     found = zone_of(rings, node)
     if found is None:
-        if said is None:
+        if requested is None:
             raise WrongZone(
                 f"{node.name} has no drives yet: specify its failure domain with objstore drive add … --zone NUMBER"
             )
-        return 1, said
-    if said not in (None, found[1]):
+        return 1, requested
+    if requested not in (None, found[1]):
         raise WrongZone(f"{node.name} is in zone {found[1]}: all drives of a node share its zone")
     return found
 
 
 def zone_of(rings: Rings, node: NodeAddress) -> tuple[int, int] | None:
-    """(region, zone) of a node's drives, which all share them; None when it has none."""
+    """Returns the (region, zone) that a node's drives share, or None if the node has no drives."""
     return min(((device.region, device.zone) for device in _devices(rings, node)), default=None)
 
 
@@ -127,7 +137,11 @@ def add(
     *,
     may_have_data: bool = False,
 ) -> Wanted:
-    """zone: zone_of(), or that of the first drive. weight: its share, relative to others; None: as is usual here."""
+    """Returns the change that adds a drive.
+
+    zone: The result of zone_of(), or the zone for the node's first drive.
+    weight: The drive's relative weight, or None for the cluster's usual weighting.
+    """
     look = rings.look(node, new=drive)
     new = NewDrive(drive, weight or _weight(rings, node, look))
     return Wanted(
@@ -144,7 +158,10 @@ def drain(rings: Rings, node: NodeAddress, drive: str) -> Wanted:
 def replace(
     rings: Rings, node: NodeAddress, drive: str, by: str, *, is_lost: bool = False, may_have_data: bool = False
 ) -> Wanted:
-    """is_lost: the old drive is dead, and nothing on it will ever be read again."""
+    """Returns the change that replaces a drive.
+
+    is_lost means that the old drive has failed and will never be read again.
+    """
     return Wanted(
         ReplaceDrive(node, drive, by, is_lost),
         rings.look(node, new=by).usage.and_of(rings.usage()),
@@ -153,7 +170,7 @@ def replace(
 
 
 def remove(rings: Rings, node: NodeAddress, drive: str, *, is_lost: bool = False) -> Wanted:
-    """Raises Unseen, unless it is lost."""
+    """Returns the change that removes a drive. Raises DriveUnreachable, unless is_lost is set."""
     left = None if is_lost else rings.left_on(node, [drive])
     return Wanted(RemoveDrive(node, drive, left, is_lost), rings.usage())
 
@@ -163,15 +180,18 @@ def drain_node(rings: Rings, node: NodeAddress) -> Wanted:
 
 
 def remove_node(rings: Rings, node: NodeAddress, *, is_lost: bool = False) -> Wanted:
-    """Raises Unseen, unless it is lost."""
+    """Returns the change that removes a node. Raises DriveUnreachable, unless is_lost is set."""
     drives = {device.device for device in _devices(rings, node)}
     left = None if is_lost else rings.left_on(node, sorted(drives))
     return Wanted(RemoveNode(node, left, is_lost), rings.usage())
 
 
 def apply(rings: Rings, wanted: Wanted, version: int, author: str) -> int:
-    """Do what was planned for that version of the rings, and note it; prepare() was called. Returns their version now.
-    Raises VersionConflict, ChangeRefused; after any other error it may have been done: look."""
+    """Applies a change that was planned for this ring version, records it in the journal, and returns the new version.
+
+    The caller must have called prepare(). Raises VersionConflict or ChangeRefused. After any other error the change may
+    have been applied, so the caller must check the rings.
+    """
     with node_removal.following(rings.directory, wanted.change):
         installed = rings.planner().apply(wanted.change, version, wanted.usage)
         journal.note(rings.directory, author, *words_of(wanted.change))
@@ -179,7 +199,7 @@ def apply(rings: Rings, wanted: Wanted, version: int, author: str) -> int:
 
 
 def drives_of(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[PlannedDrive]:
-    """Every drive that a plan concerns, by name. nodes: who has which address."""
+    """Returns the drives that a plan affects, sorted by name. `nodes` maps node names to addresses."""
     gains, gives, sizes = Counter[str](), Counter[str](), Counter[str]()
     for ring in plan.rings:
         for drive in ring.drives:
@@ -191,7 +211,7 @@ def drives_of(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[Planne
 
 
 def words_of(change: Change) -> list[str]:
-    """The command that asks for a change, without `objstore` and DIR."""
+    """Returns the words of the equivalent command, without `objstore` and DIR."""
     match change:
         case AddDrives(node=node, drives=drives):
             return ["drive", "add", node.name, *(drive.name for drive in drives)]
@@ -218,7 +238,11 @@ def _devices(rings: Rings, node: NodeAddress) -> list[Device]:
 
 
 def _weight(rings: Rings, node: NodeAddress, look: Look) -> float:
-    """By size where the cluster weighs so and the drive has a file system of its own; else as the node's others."""
+    """Returns the default weight of a new drive.
+
+    The weight follows the drive's size if the cluster weights by size and the drive has its own file system. Otherwise
+    it is the average of the node's other drives.
+    """
     if look.weight is not None and rings.client is not None and rings.client.members.weights_by_size:
         return float(look.weight)
     weights = [device.weight for device in _devices(rings, node) if device.weight > 0]

@@ -1,6 +1,6 @@
-"""DIR/log/changes.log: who changed what in a cluster, by a command or in the browser console.
+"""The audit log DIR/log/changes.log, which records who changed what with a command or in the browser console.
 
-A line for each change, with the words of the command that does the same; never a key or a secret:
+Each change is one line that contains the equivalent command. Keys and secrets are never logged.
 
     2026-12-21T13:02:11.480Z info objstore.changes 4711 author="cluster:admin" did="user add photos:bob --group .admin"
 """
@@ -21,7 +21,7 @@ _ROLE = "changes"
 
 
 def note(directory: ClusterDirectory, author: str, *words: str) -> None:
-    """A change was made. words: of the command that does the same, without DIR."""
+    """Records a change. `words` is the equivalent command, without DIR."""
     directory.log.mkdir(exist_ok=True)
     file = RotatedFile(directory.log_file(_ROLE, "-"))
     try:
@@ -34,7 +34,7 @@ def note(directory: ClusterDirectory, author: str, *words: str) -> None:
 
 
 def who_runs_this(environ: Mapping[str, str]) -> str:
-    """The author of what a command does: a user of this machine, the one who has called sudo."""
+    """Returns the local user who runs this command. Under sudo, this is the user who invoked sudo."""
     if environ.get("SUDO_USER"):
         return environ["SUDO_USER"]
     try:

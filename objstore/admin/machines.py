@@ -1,4 +1,4 @@
-"""What the other machines of a cluster are asked, all at once: one that does not answer costs the deadline, once."""
+"""Concurrent requests to all other nodes of a cluster. Unresponsive nodes cost one shared deadline."""
 
 from __future__ import annotations
 
@@ -18,30 +18,33 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Answers(Generic[T]):
-    """Of every node but this one, by name. problems: why there is no answer."""
+    """The results from the other nodes, by node name. `problems` gives the reason for each missing result."""
 
     good: dict[str, T] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
 
 
 def ask_others(directory: ClusterDirectory, ask: Callable[[HolderClient, Member], T], deadline_s: float) -> Answers[T]:
-    """Of nobody where all nodes are in one directory. ask() may raise DomainError: that is no answer. Raises
-    DomainError when nobody knows who the others are."""
+    """Calls ask() for every other node. The result is empty for a single-machine cluster.
+
+    A DomainError from ask() is recorded as that node's problem. Raises DomainError if the other nodes cannot be
+    determined.
+    """
     if not is_of_several(directory):
         return Answers()
     client = connect(directory)
     others = [node for node in client.members.nodes if node.id != client.me.id]
-    asked: dict[str, Callable[[], Answers[T]]] = {node.name: partial(_asked, ask, client, node) for node in others}
-    came = within(asked, deadline_s)
+    calls: dict[str, Callable[[], Answers[T]]] = {node.name: partial(_query_node, ask, client, node) for node in others}
+    results = within(calls, deadline_s)
     found: Answers[T] = Answers()
     for node in others:
-        answer = came.get(node.name, Answers({}, {node.name: "no response"}))
-        found.good.update(answer.good)
-        found.problems.update(answer.problems)
+        result = results.get(node.name, Answers({}, {node.name: "no response"}))
+        found.good.update(result.good)
+        found.problems.update(result.problems)
     return found
 
 
-def _asked(ask: Callable[[HolderClient, Member], T], client: HolderClient, node: Member) -> Answers[T]:
+def _query_node(ask: Callable[[HolderClient, Member], T], client: HolderClient, node: Member) -> Answers[T]:
     try:
         return Answers({node.name: ask(client, node)})
     except DomainError as error:

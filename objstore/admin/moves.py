@@ -1,7 +1,7 @@
-"""What is still to move between drives, and when that will be done.
+"""The partitions that still have to move between drives, and an estimate of the remaining time.
 
-A partition that lies on a drive which the rings do not place it on moves away as soon as the copies that are wanted are
-confirmed elsewhere; from a drained drive all do, step by step.
+A partition leaves a drive to which the rings do not assign it as soon as its replicas are confirmed on the assigned
+drives. All partitions leave a drained drive, in steps.
 """
 
 from __future__ import annotations
@@ -15,12 +15,14 @@ from objstore.cluster.usage import ring_directory
 from objstore.ring.model import Device, Ring
 
 Drive = tuple[str, str]
-"""(node, name)."""
+"""The node name and the drive name."""
 
 
 def left_to_move(rings: Rings) -> dict[Drive, int]:
-    """Partitions that leave each drive of this machine. Blocks as long as the disks do; one that cannot be read has
-    none."""
+    """Returns the number of partitions that must leave each local drive.
+
+    The call blocks for as long as the drives do. An unreadable drive counts as having none.
+    """
     found: dict[Drive, int] = {}
     for server in rings.servers:
         for name, ring in rings.rings.items():
@@ -35,28 +37,32 @@ def left_to_move(rings: Rings) -> dict[Drive, int]:
 
 
 def _misplaced(directory: Path, ring: Ring, device: Device) -> int:
-    """Of partitions that lie there: those that the ring places elsewhere, or will, for the device is drained."""
+    """Counts the partitions in a directory that the ring assigns elsewhere. On a drained drive, all of them count."""
     try:
         held = [int(name) for name in os.listdir(directory) if name.isdecimal()]
     except OSError:
         return 0
     if not device.weight:
         return len(held)
-    # A row of a ring with a part of a replica is shorter.
+    # With a fractional replica count, the last row of the ring is shorter.
     return sum(not any(part < len(row) and row[part] == device.id for row in ring.rows) for part in held)
 
 
 class Pace:
-    """How fast partitions have moved while somebody looked. Nothing is written."""
+    """An estimator of the rate at which partitions move, based on successive observations.
+
+    It keeps its state in memory.
+    """
 
     def __init__(self, now: Callable[[], float]) -> None:
-        """now: in seconds, never set back."""
+        """Takes a monotonic clock that returns seconds."""
         self._now = now
         self._began: tuple[float, int] | None = None
         self._last = 0
 
     def left_s(self, moving: Mapping[Drive, int]) -> int | None:
-        """Until all have moved, if they go on as since the first look; None when nobody can tell yet."""
+        """Returns the seconds until all partitions have moved, at the rate since the first observation, or None if
+        unknown."""
         total, now = sum(moving.values()), self._now()
         if self._began is None or total > self._last:
             self._began = now, total

@@ -1,4 +1,4 @@
-"""Stops a node of a single-machine cluster when it leaves the rings, and starts it when it returns."""
+"""Stopping a node of a single-machine cluster when it leaves the rings, and starting it when it returns."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ class NotReloaded(DomainError):
 
 @contextmanager
 def following(directory: ClusterDirectory, change: Change) -> Iterator[None]:
-    """Change the rings inside the block. Raises NotReloaded, OSError."""
+    """Stops or starts the affected node after the block has changed the rings. Raises NotReloaded or OSError."""
     if is_of_several(directory) or not isinstance(change, RemoveNode | AddDrives):
         yield
         return
     node = change.node.name
     if isinstance(change, RemoveNode):
-        # Marked first: the mark has no effect while the rings name the node, and a crash cannot lose it afterwards.
+        # Write the marker first. It has no effect while the rings include the node, and a later crash cannot lose it.
         removed_nodes.mark(directory, node, Fs())
         yield
         _reload(directory, node)
@@ -42,7 +42,7 @@ def following(directory: ClusterDirectory, change: Change) -> Iterator[None]:
 
 
 def mark_earlier_removals(directory: ClusterDirectory) -> None:
-    """Mark the nodes that an earlier release removed, which left only an entry in the journal."""
+    """Marks the nodes that an earlier release removed, which left only an entry in the journal."""
     if is_of_several(directory):
         return
     with suppress(OSError):  # Without a journal, such a node is started as before.

@@ -1,5 +1,7 @@
-"""What administrators see of the nodes in one directory, as JSON values: what is wrong there and what helps, their
-drives and daemons. The browser console shows it, and an agent tells it to the consoles of other machines."""
+"""The status of the nodes in one directory as JSON values: problems with suggested fixes, drives and daemons.
+
+The browser console displays this report, and the agent sends it to the consoles of other nodes.
+"""
 
 from __future__ import annotations
 
@@ -39,20 +41,24 @@ STEPS = {
     "ring": "Copy the current ring file to that node.",
     "unknown": "objstore doctor {directory}",
 }
-"""By `what` of a reason: the step that helps."""
+"""The suggested fix for each kind of reason (HealthProblem.what)."""
 MOVES_S = 1.0
-"""For listing the partitions of all drives; one that stalls leaves the rest of the report alone."""
+"""The deadline for listing the partitions of all drives, so that a stalled drive does not block the rest of the
+report."""
 
 
 def node_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """`reasons`, `nodes`; `lost`: copies that do not answer, as Facts.lost. Raises control.NotRunning."""
+    """Returns a report with the keys `reasons`, `nodes` and `lost`, which lists the unavailable drives.
+
+    Raises control.NotRunning.
+    """
     status = cluster_status(directory, control.ask(directory.run, {"do": "status"}))
     moves = within({"": lambda: _leaving(directory)}, MOVES_S)
     return report(str(directory.root), status, moves.get("", {}), _errors(directory))
 
 
 def _errors(directory: ClusterDirectory) -> dict[Drive, int]:
-    """As the kernel's log has them, where objstore-drive-audit runs."""
+    """Returns each drive's error count from the kernel log, on nodes where objstore-drive-audit runs."""
     found: dict[Drive, int] = {}
     for node, path in recon_directories(directory).items():
         with contextlib.suppress(OSError):
@@ -65,12 +71,16 @@ def _leaving(directory: ClusterDirectory) -> Mapping[Drive, int]:
     try:
         return left_to_move(Rings(directory))
     except (DomainError, ConfigError, OSError):
-        return {}  # What is wrong with rings and files is among the reasons.
+        return {}  # Problems with the rings and the configuration are already among the reasons.
 
 
 def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors: Mapping[Drive, int]) -> dict[str, Any]:
-    """directory: of the cluster, for commands. leaving: partitions that are to move away from each drive. errors: of
-    drives that have some."""
+    """Builds the report from collected state.
+
+    directory: The cluster's directory, which is used in the suggested commands.
+    leaving: The number of partitions that must move off each drive.
+    errors: The error counts of the drives that have errors.
+    """
     states: dict[str, list[str]] = {}
     for row in status.supervisor["processes"]:
         if row["node"] != "-":
@@ -102,7 +112,7 @@ def shown_reason(reason: Reason, directory: str) -> dict[str, str]:
 
 
 def _state(states: list[str]) -> str:
-    """ready, held (down on purpose), or partly ready."""
+    """Returns the state that all processes share, such as "ready" or "held" (stopped on purpose), or "partly ready"."""
     known = set(states) - {"draining"}
     return known.pop() if len(known) == 1 else "partly ready"
 
@@ -128,7 +138,10 @@ def _drives(
 
 
 def _daemon(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Of a pass: when the last one began, how long it took, what failed in it. Another version's may lack some."""
+    """Returns the start, duration and failures of a daemon's last pass.
+
+    A row from another release may lack some fields.
+    """
     return {
         "name": row["daemon"],
         "state": row.get("state"),

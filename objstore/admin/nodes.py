@@ -1,4 +1,4 @@
-"""What administrators do to nodes, and to the further steps of changes. Each is noted with its author."""
+"""Administrative operations on nodes and on the remaining steps of ring changes. Each is recorded with its author."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ from objstore.core.errors import DomainError
 
 
 class OneMachine(DomainError):
-    """All nodes are in one directory: no other machine can join, and nobody else holds builders or keys."""
+    """The operation needs a multi-machine cluster. Here no node can join, and no other node has builders or keys."""
 
 
 @dataclass(frozen=True, slots=True)
 class JoinToken:
-    """Lets one machine join, once, within an hour. holder: whom that machine asks."""
+    """A token that lets one machine join within an hour. `holder` is the address of the ring coordinator to contact."""
 
     token: str
     holder: str
 
 
 class AnyNodes(Protocol):
-    """Of a cluster in a directory (Nodes), or elsewhere (remote_nodes.RemoteNodes)."""
+    """The node operations of a local directory (LocalNodes) or of a remote cluster (RemoteNodes)."""
 
     def stop(self, node: str, *, is_killed: bool) -> None:
-        """Hold a node of the directory down. is_killed: by SIGKILL."""
+        """Stops a node of the directory and keeps it stopped. is_killed sends SIGKILL."""
         ...
 
     def start(self, node: str) -> None: ...
@@ -38,21 +38,24 @@ class AnyNodes(Protocol):
     def new_token(self) -> JoinToken: ...
 
     def take_over(self, *, is_lost: bool) -> str:
-        """Make the directory's node the holder of the builders; says how it went."""
+        """Makes the directory's node the ring coordinator and returns a message about the outcome."""
         ...
 
     def rotate_key(self) -> str:
-        """Have all nodes sign with another key; says how far that is."""
+        """Rotates the cluster key with which all nodes sign, and returns a message about the progress."""
         ...
 
     def pause(self, *, is_paused: bool) -> None:
-        """Whether further steps of changes wait, or follow by themselves."""
+        """Pauses or resumes the automatic steps of ring changes."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Nodes:
-    """author: who does it. Everything raises DomainError, ChangeRefused and OSError."""
+    """The node operations of a local directory. `author` is recorded in the journal.
+
+    Every method may raise DomainError, ChangeRefused or OSError.
+    """
 
     directory: ClusterDirectory
     author: str
@@ -72,14 +75,14 @@ class Nodes:
         return token
 
     def take_over(self, *, is_lost: bool) -> str:
-        said = self._client().take_over(is_lost=is_lost)
+        message = self._client().take_over(is_lost=is_lost)
         self._note("node", "holder", *(["--lost"] if is_lost else []))
-        return said
+        return message
 
     def rotate_key(self) -> str:
-        said = self._client().rotate_key()
+        message = self._client().rotate_key()
         self._note("node", "rotate-key")
-        return said
+        return message
 
     def pause(self, *, is_paused: bool) -> None:
         client = Rings(self.directory).client

@@ -1,4 +1,4 @@
-"""A change of drives that somebody asks for, plan first: of a cluster in a directory, or elsewhere by its console."""
+"""A drive change that is planned and then applied, either in a local directory or through a remote console."""
 
 from __future__ import annotations
 
@@ -19,7 +19,11 @@ _NODES_MAX = 10_000
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """nodes: who has which address. needs_up: further steps follow only while `objstore up` runs."""
+    """The plan of a change.
+
+    nodes: The address of each node, by name.
+    needs_up: Further steps start only while `objstore up` is running.
+    """
 
     plan: ChangePlan
     nodes: Mapping[str, NodeAddress]
@@ -27,28 +31,31 @@ class Planned:
 
 
 class AnyChange(Protocol):
-    """where: how commands name the cluster."""
+    """A local or remote change. `where` is the argument with which commands name the cluster."""
 
     @property
     def where(self) -> str: ...
 
     def plan(self) -> Planned:
-        """Nothing is changed."""
+        """Returns the plan without changing anything."""
         ...
 
     def prepare(self) -> None:
-        """Make the drive ready that is to join, as long as nothing else is done."""
+        """Prepares the new drive. The caller does this before any other part of the change."""
         ...
 
     def apply(self, version: int) -> int:
-        """Do what was planned for that version of the rings; their version now. Raises VersionConflict, ChangeRefused;
-        after any other error it may have been done: look."""
+        """Applies the change that was planned for this ring version and returns the new version.
+
+        Raises VersionConflict or ChangeRefused. After any other error the change may have been applied, so the caller
+        must check the rings.
+        """
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class LocalChange:
-    """author: who asks for it."""
+    """A change to the cluster in a local directory. `author` is recorded in the journal."""
 
     rings: Rings
     wanted: Wanted
@@ -83,13 +90,13 @@ class RemoteChange:
         return self.console.ask(_planned, "POST", "drive-plans", fields=self.request.to_json())
 
     def prepare(self) -> None:
-        """The console does, before it applies."""
+        """Does nothing, because the console prepares the drive before it applies the change."""
 
     def apply(self, version: int) -> int:
         fields = {**self.request.to_json(), "version": version}
-        return self.console.ask(lambda answer: answer.number("version"), "POST", "drive-changes", fields=fields)
+        return self.console.ask(lambda response: response.number("version"), "POST", "drive-changes", fields=fields)
 
 
-def _planned(answer: Fields) -> Planned:
-    nodes = [address_from_json(each.plain()) for each in answer.objects("nodes", _NODES_MAX)]
-    return Planned(plan_from_json(answer.plain()["plan"]), {node.name: node for node in nodes})
+def _planned(response: Fields) -> Planned:
+    nodes = [address_from_json(each.plain()) for each in response.objects("nodes", _NODES_MAX)]
+    return Planned(plan_from_json(response.plain()["plan"]), {node.name: node for node in nodes})

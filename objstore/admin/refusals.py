@@ -1,8 +1,8 @@
-"""What the console's API refuses, as JSON: commands on another machine make the same error of it again.
+"""The JSON form of the console API's errors, from which a remote command reconstructs the original exception.
 
     {"error": "the rings are at version 3, …", "kind": "overtaken", "expected": 2, "found": 3}
 
-An error that only its text says something of has no kind.
+An error that carries only a message has no kind.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _BY_TEXT: Mapping[str, type[UserError | UnknownNode | WrongZone | OneMachine]] =
 
 
 class Refusal(DomainError):
-    """Another error than those that commands tell apart. status: of the answer."""
+    """An error from the console that commands do not handle specially. `status` is the HTTP status of the response."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
@@ -38,19 +38,19 @@ class Refusal(DomainError):
 
 
 def refusal_to_json(error: Exception) -> dict[str, Any]:
-    """Any: what JSON has."""
-    said: dict[str, Any] = {"error": str(error)}
+    """Returns the JSON form of an error."""
+    body: dict[str, Any] = {"error": str(error)}
     if isinstance(error, VersionConflict):
-        return {**said, "kind": "overtaken", "expected": error.expected, "found": error.found}
+        return {**body, "kind": "overtaken", "expected": error.expected, "found": error.found}
     if isinstance(error, ChangeRefused):
-        return {**said, "kind": "refused", "reasons": [{"text": reason} for reason in error.reasons]}
+        return {**body, "kind": "refused", "reasons": [{"text": reason} for reason in error.reasons]}
     kind = next((name for name, known in _BY_TEXT.items() if isinstance(error, known)), "")
-    return {**said, "kind": kind} if kind else said
+    return {**body, "kind": kind} if kind else body
 
 
 def refusal_of(answer: Fields, status: int) -> Exception:
-    """The inverse. Raises BadFields for what is no refusal."""
-    # It becomes a line on a terminal.
+    """Reconstructs the error from its JSON form. Raises BadFields if the response is not such a form."""
+    # The text will be printed as one line on a terminal.
     text = "".join(each if each.isprintable() else " " for each in answer.long_text("error", _TEXT_MAX))
     kind = answer.text("kind") if "kind" in answer else ""
     if kind == "overtaken":

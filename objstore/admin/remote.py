@@ -1,7 +1,8 @@
-"""The API of a cluster's console (doc/operations/console.md), as commands on another machine ask it.
+"""The client with which remote commands call the API of a cluster's console (doc/operations/console.md).
 
-The console says where the storage API is; there the administrator logs in, and the token goes to the console alone: no
-redirect is followed. Nothing is asked twice, because a change that got no answer may have been made.
+The console reports the address of the Swift API, where the administrator logs in. The token is sent only to the
+console, and redirects are not followed. A request that gets no response is not retried, because the change may have
+been applied.
 """
 
 from __future__ import annotations
@@ -27,11 +28,11 @@ T = TypeVar("T")
 
 
 class ConsoleError(DomainError):
-    """No console there, nobody let in, or no answer that can be understood: the text begins with the address."""
+    """The console is unreachable, denied access, or sent an invalid response. The message starts with the address."""
 
 
 def texts(answer: Fields, name: str) -> list[str]:
-    """A list of lines. Raises BadFields."""
+    """Returns a field that is a list of printable lines. Raises BadFields."""
     found = answer.plain().get(name)
     if not isinstance(found, list) or not all(isinstance(each, str) and each.isprintable() for each in found):
         raise BadFields(f"response: {name}: expected a list of lines")
@@ -39,35 +40,44 @@ def texts(answer: Fields, name: str) -> list[str]:
 
 
 class Console:
-    """Close it at the end. Everything raises ConsoleError, and what refusal_of() returns."""
+    """A client of one console. The caller must close it.
+
+    Requests raise ConsoleError, or the error that refusal_from_json() reconstructs.
+    """
 
     def __init__(self, address: str, login: Callable[[str], Login], trust: Trust) -> None:
-        """address: https://host:port. login(endpoint): how to log in, by the address of the storage API."""
+        """Creates the client without connecting.
+
+        address: The console's address, as https://host:port.
+        login: Returns the login method, given the address of the Swift API.
+        """
         self.address = address
         self._login = login
         self._first = Connections(trust)
-        # Plans of large rings take as long as the holder may: not for a host that is silent from the start.
+        # Planning a large ring can take PLAN_S. The first requests use a separate pool, so that an unresponsive host
+        # fails sooner.
         self._connections = Connections(trust, PLAN_S)
         self._version = ""
         self._token = ""
 
     def ask(self, read: Callable[[Fields], T], method: str, *path: str, fields: Mapping[str, Any] | None = None) -> T:
-        """read: makes a value of the answer. path: parts below /api/v1/, unquoted."""
-        is_known, target = bool(self._token), "/".join(quote(part, safe=":") for part in path)
-        answer = self._authorized(method, target, fields)
-        if is_known and answer.status == HTTPStatus.UNAUTHORIZED:  # Tokens end; who watches a status for days goes on.
+        """Sends a request and returns read(response). `path` holds the unquoted segments below /api/v1/."""
+        had_token, target = bool(self._token), "/".join(quote(part, safe=":") for part in path)
+        response = self._authorized(method, target, fields)
+        # Tokens expire, but `status --watch` may run for days.
+        if had_token and response.status == HTTPStatus.UNAUTHORIZED:
             self._token = ""
-            answer = self._authorized(method, target, fields)
+            response = self._authorized(method, target, fields)
         try:
-            found = Fields.parse(answer.body, "response")
-            if is_success(answer.status):
+            found = Fields.parse(response.body, "response")
+            if is_success(response.status):
                 return read(found)
-            error = refusal_of(found, answer.status)
+            error = refusal_of(found, response.status)
         except (BadFields, ValueError, KeyError, TypeError) as problem:
-            raise self._not_understood(f"returned {answer.status}, {problem}") from None
-        if answer.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+            raise self._not_understood(f"returned {response.status}, {problem}") from None
+        if response.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
             raise ConsoleError(f"{self.address}: {error}")
-        if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
+        if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
             raise self._not_understood(str(error))
         raise error
 
@@ -76,7 +86,10 @@ class Console:
         self._connections.close()
 
     def _not_understood(self, problem: str) -> ConsoleError:
-        """Of an answer, which a release may give that is not this one."""
+        """Returns the error for an unexpected response.
+
+        It names both versions if the cluster runs a different release.
+        """
         if self._version == __version__:
             return ConsoleError(f"{self.address}: {problem}")
         return ConsoleError(
@@ -85,38 +98,38 @@ class Console:
         )
 
     def _authorized(self, method: str, target: str, fields: Mapping[str, Any] | None) -> Answer:
-        self._token = self._token or self._logged_in()
-        return self._answered(self._connections, method, target, {"X-Auth-Token": self._token}, fields)
+        self._token = self._token or self._log_in()
+        return self._send(self._connections, method, target, {"X-Auth-Token": self._token}, fields)
 
-    def _logged_in(self) -> str:
-        """A token."""
+    def _log_in(self) -> str:
+        """Logs in and returns the token."""
         endpoint = self._endpoint()
         login = self._login(endpoint)
-        question = login.question
-        if question is None:
+        request = login.question
+        if request is None:
             return login.storage(Answer(0, {})).token
-        if self.address.startswith("https:") and question.url.startswith(f"{endpoint}/") and endpoint[:5] == "http:":
+        if self.address.startswith("https:") and request.url.startswith(f"{endpoint}/") and endpoint[:5] == "http:":
             raise ConsoleError(
                 f"{self.address}: the console directs logins to {endpoint}, which does not use TLS; set ST_AUTH "
                 "to the authentication URL to use"
             )
         try:
-            return login.storage(_exchanged(self._first, question)).token
+            return login.storage(_exchanged(self._first, request)).token
         except ClientError as error:
             raise ConsoleError(str(error)) from None
 
     def _endpoint(self) -> str:
-        """The address of the storage API."""
-        answer = self._answered(self._first, "GET", "storage")
+        """Returns the address of the Swift API."""
+        response = self._send(self._first, "GET", "storage")
         try:
-            found = Fields.parse(answer.body, "response")
+            found = Fields.parse(response.body, "response")
             self._version = found.text("version")
             return found.text("endpoint")
         except BadFields:
             where = "; the console's address is printed by objstore up"
-            raise ConsoleError(f"{self.address}: not an objstore console (status {answer.status}){where}") from None
+            raise ConsoleError(f"{self.address}: not an objstore console (status {response.status}){where}") from None
 
-    def _answered(
+    def _send(
         self,
         connections: Connections,
         method: str,
@@ -128,12 +141,12 @@ class Console:
         return _exchanged(connections, Question(method, f"{self.address}/api/v1/{target}", headers or {}, body))
 
 
-def _exchanged(connections: Connections, question: Question) -> Answer:
+def _exchanged(connections: Connections, request: Question) -> Answer:
     try:
-        reading = exchange(connections, question, Bytes(question.body) if question.body else None)
+        reading = exchange(connections, request, Bytes(request.body) if request.body else None)
         reading.load()
     except ClientError as error:
         raise ConsoleError(str(error)) from None
     except (OSError, http.client.HTTPException) as error:
-        raise ConsoleError(f"{question.url}: {error or type(error).__name__}") from None
+        raise ConsoleError(f"{request.url}: {error or type(error).__name__}") from None
     return Answer(reading.status, reading.headers, reading.body)

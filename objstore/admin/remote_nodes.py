@@ -1,4 +1,4 @@
-"""Nodes of a cluster elsewhere, by the API of its console: as Nodes is for a directory."""
+"""The node operations of a remote cluster, through its console's API. LocalNodes is the equivalent for a directory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _TEXT_MAX = 4096
 
 @dataclass(frozen=True, slots=True)
 class RemoteNodes:
-    """Everything raises what Console does."""
+    """The node operations of a remote cluster. Every method raises the errors of ConsoleClient."""
 
     console: Console
 
@@ -25,7 +25,7 @@ class RemoteNodes:
 
     def new_token(self) -> JoinToken:
         return self.console.ask(
-            lambda answer: JoinToken(answer.text("token"), answer.text("holder")), "POST", "node-tokens"
+            lambda response: JoinToken(response.text("token"), response.text("holder")), "POST", "node-tokens"
         )
 
     def take_over(self, *, is_lost: bool) -> str:
@@ -38,9 +38,9 @@ class RemoteNodes:
         self.console.ask(_nothing, "POST", "steps", fields={"is_paused": is_paused})
 
 
-def _text(answer: Fields) -> str:
-    return answer.text("text", _TEXT_MAX)
+def _text(response: Fields) -> str:
+    return response.text("text", _TEXT_MAX)
 
 
 def _nothing(_: Fields) -> None:
-    """Of what says no more than that it was done."""
+    """Ignores a response that only confirms success."""

@@ -1,4 +1,7 @@
-"""How a cluster elsewhere is, by the API of its console: the same JSON values as where its files are."""
+"""The reports of a remote cluster, fetched from its console's API.
+
+They have the same JSON form as the local reports.
+"""
 
 from __future__ import annotations
 
@@ -11,42 +14,44 @@ _LIST_MAX = 100_000
 
 
 def remote_ring_status(console: Console) -> dict[str, Any]:
-    """As ring_facts.ring_status()."""
+    """Returns the remote equivalent of ring_status()."""
 
-    def read(answer: Fields) -> dict[str, Any]:
-        found = answer.plain()
+    def read(response: Fields) -> dict[str, Any]:
+        found = response.plain()
         rings = [
             {name: value for name, value in ring.plain().items() if name != "shares"}
-            for ring in answer.objects("rings", _LIST_MAX)
+            for ring in response.objects("rings", _LIST_MAX)
         ]
         return {
             "version": found["version"],
             "rings": rings,
-            "notes": texts(answer, "notes"),
-            "nodes": [node.plain() for node in answer.objects("nodes", _LIST_MAX)],
-            "steps": answer.text("steps", _LIST_MAX),
+            "notes": texts(response, "notes"),
+            "nodes": [node.plain() for node in response.objects("nodes", _LIST_MAX)],
+            "steps": response.text("steps", _LIST_MAX),
         }
 
     return console.ask(read, "GET", "rings")
 
 
 def remote_node_status(console: Console) -> dict[str, Any]:
-    """As status_json(), of the console's own directory."""
+    """Returns status_json() for the console's own directory."""
     return console.ask(Fields.plain, "GET", "processes")
 
 
 def remote_cluster_report(console: Console) -> dict[str, Any]:
-    """As cluster_report()."""
+    """Returns the remote equivalent of cluster_report()."""
     return console.ask(
-        lambda answer: {name: value for name, value in answer.plain().items() if name in _REPORTED}, "GET", "cluster"
+        lambda response: {name: value for name, value in response.plain().items() if name in _REPORTED},
+        "GET",
+        "cluster",
     )
 
 
 def remote_day(console: Console, step: int) -> tuple[list[dict[str, Any]], list[str]]:
-    """(as cluster_day(), sentences about machines whose requests are missing)."""
+    """Returns the time spans as cluster_day() does, and messages about the nodes whose requests are not included."""
 
-    def read(answer: Fields) -> tuple[list[dict[str, Any]], list[str]]:
-        return [span.plain() for span in answer.objects("spans", _LIST_MAX)], texts(answer, "notes")
+    def read(response: Fields) -> tuple[list[dict[str, Any]], list[str]]:
+        return [span.plain() for span in response.objects("spans", _LIST_MAX)], texts(response, "notes")
 
     return console.ask(read, "GET", "requests", str(step))
 

@@ -1,4 +1,4 @@
-"""Users and access keys of a cluster elsewhere, by the API of its console: as Users is for a directory."""
+"""The users and access keys of a remote cluster, through its console's API. LocalUsers is the local equivalent."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _NOT_SHOWN = (
 
 @dataclass(frozen=True, slots=True)
 class RemoteUsers:
-    """Everything raises UserError, and what Console does."""
+    """The user operations of a remote cluster. Every method may raise UserError or the errors of ConsoleClient."""
 
     console: Console
 
@@ -33,13 +33,13 @@ class RemoteUsers:
         return False
 
     def all(self) -> list[User]:
-        """Without their keys."""
-        return self.console.ask(lambda answer: list(map(_user, answer.objects("users", _LIST_MAX))), "GET", "users")
+        """Returns all users, without their keys."""
+        return self.console.ask(lambda response: list(map(_user, response.objects("users", _LIST_MAX))), "GET", "users")
 
     def access_keys(self) -> list[KeyPair]:
-        """Without their secrets."""
+        """Returns all access keys, without their secrets."""
         return self.console.ask(
-            lambda answer: list(map(_pair, answer.objects("access_keys", _LIST_MAX))), "GET", "users"
+            lambda response: list(map(_pair, response.objects("access_keys", _LIST_MAX))), "GET", "users"
         )
 
     def find(self, account: str, name: str) -> User:
@@ -67,10 +67,13 @@ class RemoteUsers:
         return self._changed("DELETE", "users", f"{account}:{name}")
 
     def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
-        wanted = KeyPair.make(identity, until_s, name)  # Says what is wrong with the name.
+        wanted = KeyPair.make(identity, until_s, name)  # This also validates the name.
         fields = {"user": identity, "name": name, "expires": until_s}
         return self.console.ask(
-            lambda made: (replace(wanted, id=made.text("id"), secret=made.text("secret")), texts(made, "notes")),
+            lambda created: (
+                replace(wanted, id=created.text("id"), secret=created.text("secret")),
+                texts(created, "notes"),
+            ),
             "POST",
             "access-keys",
             fields=fields,
@@ -86,7 +89,7 @@ class RemoteUsers:
         return self._changed("POST", "token-keys", drop_old=drop_old)
 
     def _changed(self, method: str, *path: str, **fields: object) -> list[str]:
-        return self.console.ask(lambda answer: texts(answer, "notes"), method, *path, fields=fields or None)
+        return self.console.ask(lambda response: texts(response, "notes"), method, *path, fields=fields or None)
 
 
 def _user(fields: Fields) -> User:

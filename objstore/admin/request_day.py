@@ -1,4 +1,4 @@
-"""The last 24 hours of clients' requests, as JSON values: to the proxy of a cluster's directory, or to all proxies."""
+"""The client requests of the last 24 hours as JSON values, for the proxy of one directory or for all proxies."""
 
 from __future__ import annotations
 
@@ -10,42 +10,47 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.http.request_history import MINUTES, Minute, Span, read, together
 
 STEP = 5
-"""Minutes together, as machines tell one another; longer times are multiples."""
+"""The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
 ANSWER_S = 4.0
-"""For the other machines together."""
+"""The deadline for all other nodes together."""
 _SLOW = 0.99
 
 
 def request_day(directory: ClusterDirectory, now_s: float, step: int) -> list[dict[str, Any]]:
-    """The oldest first; empty before the first minute is over. step: minutes together; a day can be divided by it.
-    Raises OSError."""
+    """Returns the local proxy's spans, oldest first. The list is empty until the first minute has ended.
+
+    step: The minutes per span, which must divide a day evenly.
+    Raises OSError.
+    """
     assert MINUTES % step == 0
-    return [_shown(span) for span in read(directory.request_history, now_s, step)]
+    return [_to_json(span) for span in read(directory.request_history, now_s, step)]
 
 
 def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[list[dict[str, Any]], dict[str, str]]:
-    """(the same of all machines of a cluster together, why some are missing, by node). Raises OSError; DomainError when
-    nobody knows the others."""
-    # Here, because it brings the whole conversation of agents along.
+    """Returns the combined spans of all nodes, and the reason for each node that is not included.
+
+    Raises OSError, or DomainError if the other nodes cannot be determined.
+    """
+    # This import is deferred, because it loads the whole agent protocol.
     from objstore.admin.machines import ask_others
 
     others = ask_others(directory, lambda client, node: _spans_of(client.report(node, "requests")), ANSWER_S)
     days = [read(directory.request_history, now_s, STEP), *others.good.values()]
-    return [_shown(span) for span in together(days, now_s, step)], others.problems
+    return [_to_json(span) for span in together(days, now_s, step)], others.problems
 
 
 def day_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """What this machine tells others."""
+    """Returns the report that this node sends to other nodes."""
     spans = read(directory.request_history, time.time(), STEP)
     return {"spans": [[span.began_s, span.minutes, *span.total.numbers] for span in spans if span.minutes]}
 
 
-def _spans_of(answer: Fields) -> list[Span]:
-    """The inverse. Raises BadFields."""
-    spans = answer.plain().get("spans")
+def _spans_of(response: Fields) -> list[Span]:
+    """Parses the result of day_report(). Raises BadFields."""
+    spans = response.plain().get("spans")
     try:
         return [
-            # Added to nothing: another number of numbers is an error.
+            # Adding to an empty Minute raises an error if the number of counters differs.
             Span(int(began_s), int(minutes), Minute() + Minute.of([float(number) for number in numbers]))
             for began_s, minutes, *numbers in spans or ()
         ]
@@ -53,9 +58,12 @@ def _spans_of(answer: Fields) -> list[Span]:
         raise BadFields("requests: expected time spans with counters; the node may run a different release") from None
 
 
-def _shown(span: Span) -> dict[str, Any]:
-    """minutes: of which there are numbers. median_s, slow_s: what half of the requests, and 99 of 100, took at most;
-    None without requests."""
+def _to_json(span: Span) -> dict[str, Any]:
+    """Returns a span as JSON values.
+
+    minutes: The number of minutes for which there is data.
+    median_s, slow_s: The p50 and p99 latencies, or None if there were no requests.
+    """
     total = span.total
     return {
         "began_s": span.began_s,

@@ -1,4 +1,5 @@
-"""What is said of each ring: version, digest, quality, what waits, and who has another one."""
+"""The status of each ring: its version, digest, balance and dispersion, pending moves, and nodes with a different
+file."""
 
 from __future__ import annotations
 
@@ -26,9 +27,14 @@ from objstore.runtime.fs import Fs
 
 @dataclass(frozen=True, slots=True)
 class RingFact:
-    """sha256: of the file. balance, dispersion: percent. waiting: partitions that may not move for wait_s seconds at
-    the most, None where there is no builder to tell. draining: partition replicas that drives without weight have yet
-    to give away. differs: nodes whose file is another one."""
+    """The status of one ring.
+
+    sha256: The digest of the ring file.
+    balance, dispersion: Percentages.
+    waiting: The partitions that may not move yet, for at most wait_s seconds. It is None without a local builder.
+    draining: The partition replicas that are still assigned to drives with zero weight.
+    differs: The nodes whose ring file is different.
+    """
 
     ring: str
     version: int | None
@@ -45,7 +51,11 @@ class RingFact:
 
 @dataclass(frozen=True, slots=True)
 class DriveShare:
-    """What a drive has of a ring. partitions: replicas of partitions. wanted: as many as its weight asks for."""
+    """A drive's share of a ring.
+
+    partitions: The partition replicas that are assigned to the drive.
+    wanted: The number that its weight calls for.
+    """
 
     node: str
     drive: str
@@ -55,7 +65,7 @@ class DriveShare:
 
 
 def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
-    """Of every drive, those of a node together. nodes: who has which address."""
+    """Returns the share of every drive, grouped by node. `nodes` maps node names to addresses."""
     counts = Counter[int]()
     for row in ring.rows:
         counts.update(row)
@@ -75,8 +85,10 @@ def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
 
 
 def ring_facts(rings: Rings) -> tuple[int | None, list[str], list[RingFact]]:
-    """(version of all together, None without rings.json; sentences about rings nobody here has made; a fact for each
-    ring). Raises DomainError, OSError."""
+    """Returns the version of the ring set, notes on problems such as manually installed rings, and each ring's summary.
+
+    The version is None if there is no rings.json. Raises DomainError or OSError.
+    """
     etc = rings.directory.etc
     notes: list[str] = []
     if rings.has_builders and any(etc.glob(f"*{BUILDER_SUFFIX}")):
@@ -88,15 +100,18 @@ def ring_facts(rings: Rings) -> tuple[int | None, list[str], list[RingFact]]:
     if known is not None:
         remote = list(differing(known))
         notes += [node.problem for node in known.nodes if node.problem]
-        # The holder itself has just looked.
+        # On the ring coordinator, the notes already include these.
         notes += [] if rings.has_builders else [f"{known.holder}: {text}" for text in known.foreign]
-    facts = [_fact(rings, etc / f"{name}{RING_SUFFIX}", name, ring, remote) for name, ring in rings.rings.items()]
+    facts = [_summarize(rings, etc / f"{name}{RING_SUFFIX}", name, ring, remote) for name, ring in rings.rings.items()]
     return None if manifest is None else manifest.version, notes, facts
 
 
 def ring_status(rings: Rings) -> dict[str, Any]:
-    """What `objstore ring status` says, as JSON values. nodes: none where all are in one directory. steps: what the
-    next step of a change waits for."""
+    """Returns the output of `objstore ring status` as JSON values.
+
+    nodes: The state of each node. It is empty for a single-machine cluster.
+    steps: What the next step of a change is waiting for.
+    """
     version, notes, facts = ring_facts(rings)
     known, _ = rings.cluster
     return {
@@ -109,7 +124,7 @@ def ring_status(rings: Rings) -> dict[str, Any]:
 
 
 def steps_text(rings: Rings) -> str:
-    """What the next step of a change waits for; "" when there is none, or the holder does not answer."""
+    """Returns what the next step is waiting for, or "" if there is no step or the ring coordinator does not respond."""
     if rings.client is not None:
         known, _ = rings.cluster
         return "" if known is None else known.steps
@@ -119,8 +134,8 @@ def steps_text(rings: Rings) -> str:
     return text
 
 
-def _fact(rings: Rings, path: Path, name: str, ring: Ring, remote: Iterable[tuple[str, str]]) -> RingFact:
-    """remote: (node, ring file) of other machines whose file is another one."""
+def _summarize(rings: Rings, path: Path, name: str, ring: Ring, remote: Iterable[tuple[str, str]]) -> RingFact:
+    """Summarizes one ring. `remote` holds (node, ring file) for each file that differs on a remote node."""
     digest = digest_of(path.read_bytes())
     builder_path = path.with_name(f"{name}{BUILDER_SUFFIX}")
     builder = load_builder(builder_path) if rings.has_builders and builder_path.exists() else None
@@ -147,7 +162,7 @@ def _draining(ring: Ring) -> int:
 
 
 def _differing(rings: Rings, file_name: str, digest: str) -> tuple[str, ...]:
-    """Nodes on this machine whose servers read another file of that name."""
+    """Returns the local nodes whose servers read a different file of this name, or lack it."""
     found: dict[str, None] = {}
     for server in rings.servers:
         path = server.swift_dir / file_name

@@ -1,6 +1,6 @@
-"""Rings and drives as administrators see them: which nodes there are, who plans changes, what is on a drive.
+"""The administrative view of rings and drives: the nodes, the planner of changes and the contents of drives.
 
-Where the directory is one node among others, the holder's agent plans, and the agent of each node looks at its drives.
+In a multi-machine cluster, the ring coordinator's agent plans changes, and each node's agent inspects its own drives.
 """
 
 from __future__ import annotations
@@ -29,22 +29,25 @@ from objstore.ring.model import Ring
 
 
 class UnknownNode(DomainError):
-    """No node has that name or address, or several have the address."""
+    """No node has this name or address, or several nodes have the address."""
 
 
 class Unseen(DomainError):
-    """Nobody can look at a drive, so nobody knows whether it is empty."""
+    """A drive cannot be inspected, so it is unknown whether the drive is empty."""
 
 
 @dataclass(frozen=True)
 class Rings:
-    """Everything is read when it is first asked for, once. All raises DomainError, ConfigError and OSError."""
+    """Access to the rings and nodes of a cluster directory. Each property is loaded on first use and then cached.
+
+    Every member may raise DomainError, ConfigError or OSError.
+    """
 
     directory: ClusterDirectory
 
     @cached_property
     def servers(self) -> list[ServerFile]:
-        """The storage servers of this machine."""
+        """The local storage servers."""
         return [server for server in read_servers(self.directory) if server.node != PROXY_NODE]
 
     @cached_property
@@ -55,19 +58,22 @@ class Rings:
 
     @cached_property
     def nodes(self) -> Mapping[str, NodeAddress]:
-        """Every node by name."""
+        """The address of every node, by name."""
         if self.client is not None:
             return {node.name: address_of(node) for node in self.client.members.nodes}
         return of_servers(self.servers)
 
     @cached_property
     def client(self) -> HolderClient | None:
-        """Of the node that holds the builders, where the directory is one node among others."""
+        """The client of the ring coordinator, or None in a single-machine cluster."""
         return connect(self.directory) if is_of_several(self.directory) else None
 
     @cached_property
     def cluster(self) -> tuple[ClusterFacts | None, str]:
-        """(what the holder knows of every node, ""), or (None, why nobody can tell); (None, "") on one machine."""
+        """The ring coordinator's view of all nodes and "", or None and the error.
+
+        A single-machine cluster has (None, "").
+        """
         if self.client is None:
             return None, ""
         try:
@@ -77,21 +83,21 @@ class Rings:
 
     @property
     def has_builders(self) -> bool:
-        """Whether the builders here are the ones: on other nodes there may be some of earlier days."""
+        """Whether the local builders are authoritative. A former ring coordinator may still have outdated ones."""
         return self.client is None or self.client.is_holder
 
     @cached_property
     def rings(self) -> Mapping[str, Ring]:
-        """The rings of this machine by name."""
+        """The local rings, by name."""
         paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
         return {path.name.removesuffix(RING_SUFFIX): load(path) for path in paths}
 
     def planner(self) -> Planner:
-        """The holder of this cluster's rings: it plans changes and carries them out."""
+        """Returns the ring coordinator, which plans and applies changes."""
         return self.client or Holder(self.directory.etc)
 
     def node(self, name: str) -> NodeAddress:
-        """By its name, or by its address where only one has that. Raises UnknownNode."""
+        """Returns a node by name, or by address if the address is unique. Raises UnknownNode."""
         found = [node for node in self.nodes.values() if name == node.name or name == node.ip]
         if not found and self.client is None:
             # A node that was removed can be given drives again.
@@ -103,12 +109,12 @@ class Rings:
         raise UnknownNode(f"{name}: {'several nodes have' if found else 'no node has'} that name or address ({known})")
 
     def server(self, node: NodeAddress, kind: str = "object") -> ServerFile | None:
-        """A node's server when it is on this machine."""
+        """Returns a node's server of the given kind, or None if the node is remote."""
         role = f"{kind}-server"
         return next((each for each in self._with_removed if (each.node, each.role) == (node.name, role)), None)
 
     def look(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> Look:
-        """At drives of a node, by its agent where that is another machine. held, new: see LocalDrives.look."""
+        """Inspects drives of a node, through its agent if it is remote. LocalDrives describes `held` and `new`."""
         local = self._local_drives(node)
         if local is not None:
             return local.look(list(held), new)
@@ -116,7 +122,11 @@ class Rings:
         return client.look(member, list(held), new)
 
     def left_on(self, node: NodeAddress, drives: Iterable[str]) -> int | None:
-        """Partitions and container rows still on drives of a node; None when one cannot be looked at. Raises Unseen."""
+        """Returns the number of partitions and container rows that remain on the drives, or None if a drive is
+        unreadable.
+
+        Raises DriveUnreachable if the node cannot be queried.
+        """
         try:
             return self.look(node, drives).left
         except (DomainError, OSError) as error:
@@ -125,7 +135,7 @@ class Rings:
             ) from None
 
     def prepare(self, node: NodeAddress, drive: str, *, may_have_data: bool) -> None:
-        """The rings may name the drive then."""
+        """Prepares a drive, after which the rings may include it."""
         local = self._local_drives(node)
         if local is not None:
             local.prepare(drive, may_have_data=may_have_data)

@@ -1,7 +1,7 @@
-"""One section of an ini file, edited in place.
+"""In-place editing of one section of an ini file.
 
-A change touches one line and is written at once, whole, with the mode that the file had. Every other line stays as it
-is, but for a byte-order mark and line ends of other systems, which go.
+Each change affects one line and immediately replaces the file, preserving its mode. All other lines stay the same,
+except that a byte-order mark is removed and foreign line endings are normalized.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from objstore.runtime.fs import Fs
 
 
 class SectionFile:
-    """path: a file, or a directory of *.conf files."""
+    """An editor for one section. `path` is a file or a directory of *.conf files."""
 
     def __init__(self, path: Path, section: str, fs: Fs) -> None:
         self.path = path
@@ -26,7 +26,7 @@ class SectionFile:
 
     @classmethod
     def of_filter(cls, path: Path, name: str, fs: Fs) -> SectionFile | None:
-        """The section that uses a filter of ours; None when there is none. Raises ConfigError."""
+        """Returns the section that uses the named filter, or None if there is none. Raises ConfigError."""
         for section, entries in read_ini(path).sections.items():
             use = entries.get("use")
             if section.startswith("filter:") and use is not None and used(use.value).name == name:
@@ -38,7 +38,7 @@ class SectionFile:
         return self._ini.entries(self.section)
 
     def insert(self, line: str, after: Entry | None) -> None:
-        """after: the entry behind which the line comes; None, or one of another file: behind `use`."""
+        """Inserts a line after the entry `after`, or after `use` if `after` is None or is in another file."""
         use = self.entries["use"]
         place = after if after is not None and after.file == use.file else use
         self._edit(place.file, lambda lines: lines.insert(place.line, line))

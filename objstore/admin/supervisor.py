@@ -1,4 +1,4 @@
-"""What the supervisor of a cluster's directory is asked, with errors that say what to do."""
+"""Requests to the supervisor of a cluster directory, with errors that suggest the next step."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from objstore.runtime import control
 
 
 class NotDone(DomainError):
-    """Nothing runs in the directory, or what runs there says no."""
+    """The supervisor is not running, or it refused the request."""
 
 
 def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
-    """Its answer. Raises NotDone."""
+    """Sends a message and returns the supervisor's response. Raises SupervisorRequestFailed."""
     try:
         reply = control.ask(directory.run, message)
     except control.NotRunning:

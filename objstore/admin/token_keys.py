@@ -1,11 +1,11 @@
-"""Rotation of token keys: proxies seal tokens with another key, on all nodes at the same time.
+"""Rotation of the key with which the proxies encrypt tokens, coordinated across all nodes.
 
-    1. the new key is put behind the others in every proxy's file: it opens tokens, and makes none
-    2. a moment later, when every proxy has looked at its file, it is put in front: it makes tokens from now on
-    3. of the old ones the last stays, for tokens that were made with it (or none, with --drop-old)
+1. The new key is appended in every proxy's file, where it decrypts tokens but does not issue any.
+2. After every proxy has reread its file, the key is moved to the front and issues all new tokens.
+3. The previous key is kept for the tokens that it issued, unless --drop-old is given. Older keys are removed.
 
-A proxy that makes tokens with the new key is never alone with it, so nobody is asked to log in again. A node that does
-not answer in step 1 ends the rotation: a key that opens tokens and makes none does no harm.
+All proxies accept the new key before any proxy uses it, so no user has to log in again. If a node does not respond in
+step 1, the rotation stops. That is harmless, because the new key has not issued any tokens.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from objstore.runtime.at_once import within
 from objstore.runtime.fs import Fs
 
 KEPT = 2
-"""The key that makes tokens, and the one before it."""
+"""The number of keys to keep: the one that issues tokens and its predecessor."""
 _KEY_BYTES = 32
 
 
 def change_here(directory: ClusterDirectory, key: TokenKey) -> None:
-    """Write a change that another node asks for into this node's file. Raises BadRequest."""
+    """Applies a key change from another node to the local file. Raises BadRequest."""
     try:
         _put(directory, key)
     except UserError as error:
@@ -44,7 +44,7 @@ def change_here(directory: ClusterDirectory, key: TokenKey) -> None:
 
 
 def _put(directory: ClusterDirectory, key: TokenKey) -> None:
-    """Raises UserError, ConfigError, LockTimeout."""
+    """Writes the key to the local file. Raises UserError, ConfigError or LockTimeout."""
     with locked(directory):
         UserFile.open(directory.proxy_conf, Fs()).put_token_key(key.key, is_first=key.is_first, keep=key.keep)
 
@@ -52,26 +52,32 @@ def _put(directory: ClusterDirectory, key: TokenKey) -> None:
 def rotate(
     directory: ClusterDirectory, author: str, *, drop_old: bool, wait: Callable[[float], None] = time.sleep
 ) -> list[str]:
-    """Returns sentences about nodes that have not heard of it. wait: until proxies have looked at their files. Raises
-    UserError: nothing makes tokens with the new key then."""
+    """Rotates the key and returns messages about the nodes that did not receive the final step.
+
+    wait: Sleeps until the proxies have reread their files.
+    Raises UserError, in which case no proxy issues tokens with the new key.
+    """
     new = base64.urlsafe_b64encode(secrets.token_bytes(_KEY_BYTES)).decode()
     client = _client(directory)
-    opening = TokenKey(new, is_first=False, keep=0)
-    # Here first: a file that cannot be changed so ends it before anybody was told.
-    _put(directory, opening)
-    deaf = _tell_all(client, opening)
-    if deaf:
+    decrypt_only = TokenKey(new, is_first=False, keep=0)
+    # Change the local file first, so that a file that cannot be edited stops the rotation before other nodes are
+    # involved.
+    _put(directory, decrypt_only)
+    missed = _send_to_all(client, decrypt_only)
+    if missed:
         raise UserError(
-            "; ".join([*deaf, "tokens are still issued with the old key; run the command again when all nodes respond"])
+            "; ".join(
+                [*missed, "tokens are still issued with the old key; run the command again when all nodes respond"]
+            )
         )
     wait(2 * CHECK_INTERVAL_S)
-    making = TokenKey(new, is_first=True, keep=1 if drop_old else KEPT)
-    _put(directory, making)
+    primary = TokenKey(new, is_first=True, keep=1 if drop_old else KEPT)
+    _put(directory, primary)
     journal.note(directory, author, "user", "rotate-tokens", *(["--drop-old"] if drop_old else []))
-    deaf = _tell_all(client, making)
+    missed = _send_to_all(client, primary)
     return (
-        [*deaf, "these nodes still issue tokens with the old key; run the command again when they are back"]
-        if deaf
+        [*missed, "these nodes still issue tokens with the old key; run the command again when they are back"]
+        if missed
         else []
     )
 
@@ -85,19 +91,19 @@ def _client(directory: ClusterDirectory) -> HolderClient | None:
         raise UserError(f"nothing was changed: {error}") from None
 
 
-def _tell_all(client: HolderClient | None, key: TokenKey) -> list[str]:
-    """Sentences about nodes that have not heard."""
+def _send_to_all(client: HolderClient | None, key: TokenKey) -> list[str]:
+    """Sends the key to all other nodes and returns messages about those that did not receive it."""
     if client is None:
         return []
     others = [node for node in client.members.nodes if node.id != client.me.id]
-    asked: dict[str, Callable[[], str]] = {node.name: partial(_tell, client, node, key) for node in others}
-    answers = within(asked, 2 * ASK_S)
-    problems = {node.name: answers.get(node.name, "no response") for node in others}
+    calls: dict[str, Callable[[], str]] = {node.name: partial(_send, client, node, key) for node in others}
+    results = within(calls, 2 * ASK_S)
+    problems = {node.name: results.get(node.name, "no response") for node in others}
     return [f"{name} did not receive the change: {problem}" for name, problem in problems.items() if problem]
 
 
-def _tell(client: HolderClient, node: Member, key: TokenKey) -> str:
-    """Why it could not be told, "" when it was."""
+def _send(client: HolderClient, node: Member, key: TokenKey) -> str:
+    """Sends the key to one node and returns the reason for a failure, or ""."""
     try:
         client.put_token_key(node, key)
     except DomainError as error:

@@ -1,7 +1,9 @@
-"""The users in [filter:tempauth] of a proxy's file, read and edited in place (section_file).
+"""The users in a proxy's [filter:tempauth] section, which are read and edited in place (admin/section_file.py).
 
-user_<account>_<user> = <key> [group ...]
-user64_<account>_<user> = …          both names in base64 without padding, for names with _ or other characters
+    user_<account>_<user> = <key> [group ...]
+    user64_<account>_<user> = …
+
+The second form has both names in unpadded base64. It is used for names that contain _ or other special characters.
 """
 
 from __future__ import annotations
@@ -25,12 +27,12 @@ _LOCK_S = 10.0
 
 
 class UserError(Exception):
-    """The change cannot be made; the text is one line for people."""
+    """The change cannot be made. The message is one line for the operator."""
 
 
 @dataclass(frozen=True, slots=True)
 class NewUser:
-    """A user as a new line of the file will have it."""
+    """A user who is about to be written to the file."""
 
     account: str
     name: str
@@ -46,20 +48,22 @@ class NewUser:
 
 
 def locked(directory: ClusterDirectory) -> AbstractContextManager[None]:
-    """For who opens the users' file to change it: two who did so at once would lose what one of them wrote. Entering
-    raises LockTimeout."""
+    """Returns the lock that every writer of the users' file must hold, so that concurrent edits are not lost.
+
+    Entering it may raise LockTimeout.
+    """
     return Fs().lock(str(directory.etc / ".users.lock"), _LOCK_S)
 
 
 class UserFile:
-    """The users of one proxy configuration. Changes are written at once."""
+    """The users of one proxy configuration. Changes are written immediately."""
 
     def __init__(self, file: SectionFile) -> None:
         self._file = file
 
     @classmethod
     def open(cls, path: Path, fs: Fs) -> UserFile:
-        """Raises ConfigError when there is no tempauth filter in it."""
+        """Opens a proxy's configuration. Raises ConfigError if it has no tempauth filter."""
         file = SectionFile.of_filter(path, TEMPAUTH, fs)
         if file is None:
             raise ConfigError([ConfigProblem(str(path), "filter:tempauth", "use", "", "use = egg:objstore#tempauth")])
@@ -69,11 +73,11 @@ class UserFile:
         return [user for user, _ in self._entries()]
 
     def find(self, account: str, name: str) -> User:
-        """Raises UserError when there is no such user."""
+        """Returns a user. Raises UserError if there is no such user."""
         return self._find(account, name)[0]
 
     def add(self, user: NewUser) -> None:
-        """Raises UserError when it is there already, or cannot be written as a line."""
+        """Adds a user. Raises UserError if the user exists or cannot be written as a line."""
         if any(known.identity == str(user) for known in self.users()):
             raise UserError(f"{user} already exists; change its key with: objstore user passwd")
         _check(user)
@@ -82,19 +86,19 @@ class UserFile:
         self._file.insert(line, last)
 
     def change_key(self, account: str, name: str, key: str) -> None:
-        """Replace the key of a user; groups and storage URL stay. Raises UserError."""
+        """Replaces a user's key and keeps the groups and the storage URL. Raises UserError."""
         _check(NewUser(account, name, key))
         _, entry = self._find(account, name)
         self._file.replace(entry, " ".join((key, *entry.value.split()[1:])))
 
     def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> None:
-        """Replace the groups of a user; key and storage URL stay. Raises UserError."""
+        """Replaces a user's groups and keeps the key and the storage URL. Raises UserError."""
         user, entry = self._find(account, name)
         _check(NewUser(account, name, user.key, groups))
         self._file.replace(entry, " ".join((user.key, *groups, *filter(None, [user.storage_url]))))
 
     def put(self, user: NewUser) -> None:
-        """Have a user with this very line, whether it was there or not. Raises UserError."""
+        """Adds a user, or replaces the line of an existing one. Raises UserError."""
         _check(user)
         if not any(known.identity == str(user) for known in self.users()):
             self.add(user)
@@ -102,21 +106,24 @@ class UserFile:
         self._file.replace(self._find(user.account, user.name)[1], user.value)
 
     def discard(self, account: str, name: str) -> None:
-        """As remove(), but the user need not exist."""
+        """Removes a user if the user exists."""
         if any(known.identity == f"{account}:{name}" for known in self.users()):
             self.remove(account, name)
 
     def line(self, account: str, name: str) -> str | None:
-        """Key and groups of a user, as they stand in the file; None when there is no such user."""
+        """Returns a user's key and groups as they appear in the file, or None if there is no such user."""
         return next((entry.value for user, entry in self._entries() if user.identity == f"{account}:{name}"), None)
 
     def remove(self, account: str, name: str) -> None:
-        """Raises UserError when there is no such user."""
+        """Removes a user. Raises UserError if there is no such user."""
         self._file.remove(self._find(account, name)[1])
 
     def put_token_key(self, key: str, *, is_first: bool, keep: int) -> None:
-        """Have a key in fernet_keys: in front it makes tokens, at the end it opens them only. keep: how many keys stay;
-        0: all. Raises UserError."""
+        """Puts a key into fernet_keys. Raises UserError.
+
+        is_first: Put the key first, where it issues tokens. Otherwise it goes last, where it only decrypts them.
+        keep: The number of keys to keep, or 0 for all.
+        """
         entries = self._file.entries
         entry = entries.get(_TOKEN_KEYS)
         by_id = next((option for option in entries if option.startswith("fernet_key_")), None)
@@ -152,7 +159,7 @@ class UserFile:
 
 
 def parse_name(text: str) -> tuple[str, str]:
-    """account:user, as clients write it. Raises UserError."""
+    """Splits ACCOUNT:USER into its two names. Raises UserError."""
     account, colon, name = text.partition(":")
     if not colon or not account or not name:
         raise UserError(f"{text!r}: expected ACCOUNT:USER")
@@ -172,7 +179,7 @@ def _check(user: NewUser) -> None:
 
 
 def _accepted(user: NewUser) -> dict[str, str]:
-    """The line of a user if tempauth would read this very user from it."""
+    """Returns the user's line if tempauth would parse it back as the same user, and {} otherwise."""
     option = option_for(user.account, user.name)
     users, _ = parse_users({option: user.value})
     return {option: user.value} if str(user) in users else {}

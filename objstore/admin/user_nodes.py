@@ -1,8 +1,7 @@
-"""Users and access keys on several machines: every node's proxy has its own file, and a change made on one is told to
-the others.
+"""Propagation of users and access keys to the other nodes, because each node's proxy has its own file.
 
-One line at a time: what another node's file has besides is not touched. Nobody is told later: a node that was down is
-named, and the change is sent again by `objstore user push`, a removal by removing once more.
+Changes are sent line by line, so other lines in a node's file are not affected. There is no automatic retry. A node
+that was down is reported, and the operator sends the change again with `objstore user push`, or repeats a removal.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from objstore.runtime.fs import Fs
 
 
 def change_here(directory: ClusterDirectory, line: UserLine) -> None:
-    """What another node says about a user, into this node's file. Raises BadRequest."""
+    """Applies a user change from another node to the local file. Raises BadRequest."""
     try:
         with locked(directory):
             if line.value is None:
@@ -39,7 +38,7 @@ def change_here(directory: ClusterDirectory, line: UserLine) -> None:
 
 
 def put_keys_here(directory: ClusterDirectory, lines: Sequence[AccessKeyLine]) -> None:
-    """What another node says about access keys, into this node's file. Raises BadRequest."""
+    """Applies access keys from another node to the local file. Raises BadRequest."""
     try:
         pairs = [KeyPair.parse(line.option, line.value) for line in lines]
         with locked(directory):
@@ -53,32 +52,36 @@ def put_keys_here(directory: ClusterDirectory, lines: Sequence[AccessKeyLine]) -
 
 
 def tell_other_nodes(directory: ClusterDirectory, account: str, name: str) -> list[str]:
-    """Tell every other node how a user is in this node's file now. Returns sentences about nodes that have not heard of
-    it, and what to do then; none when all have."""
+    """Sends a user's current line, or the user's removal, to all other nodes.
+
+    Returns messages about the nodes that did not receive it and how to retry. The list is empty on success.
+    """
     line = UserLine(account, name, UserFile.open(directory.proxy_conf, Fs()).line(account, name))
     action = "remove" if line.value is None else "push"
-    again = f"objstore user {action} {directory.root} {account}:{name}"
-    return _tell_all(directory, lambda client, node: client.change_user(node, line), again)
+    retry_command = f"objstore user {action} {directory.root} {account}:{name}"
+    return _send_to_all(directory, lambda client, node: client.change_user(node, line), retry_command)
 
 
 def tell_keys(directory: ClusterDirectory, pairs: Sequence[KeyPair]) -> list[str]:
-    """The same for access keys of one user."""
+    """Sends access keys of one user to all other nodes. The result is as for propagate_user()."""
     if not pairs:
         return []
     lines = [AccessKeyLine(pair.option, pair.value) for pair in pairs]
 
-    def tell(client: HolderClient, node: Member) -> None:
+    def send(client: HolderClient, node: Member) -> None:
         for start in range(0, len(lines), ACCESS_KEYS_MAX):
             client.put_access_keys(node, lines[start : start + ACCESS_KEYS_MAX])
 
-    return _tell_all(directory, tell, f"objstore user push {directory.root} {pairs[0].identity}")
+    return _send_to_all(directory, send, f"objstore user push {directory.root} {pairs[0].identity}")
 
 
-def _tell_all(directory: ClusterDirectory, tell: Callable[[HolderClient, Member], None], again: str) -> list[str]:
-    """again: the command that tells once more."""
+def _send_to_all(
+    directory: ClusterDirectory, send: Callable[[HolderClient, Member], None], retry_command: str
+) -> list[str]:
+    """Calls `send` for every other node. `retry_command` is the command that repeats the change."""
     try:
-        problems = ask_others(directory, tell, 2 * ASK_S).problems
+        problems = ask_others(directory, send, 2 * ASK_S).problems
     except DomainError as error:
         return [f"the change was made on this node only: {error}"]
-    deaf = [f"{name} did not receive the change: {problem}" for name, problem in problems.items()]
-    return [*deaf, f"when the node is back, run: {again}"] if deaf else []
+    missed = [f"{name} did not receive the change: {problem}" for name, problem in problems.items()]
+    return [*missed, f"when the node is back, run: {retry_command}"] if missed else []

@@ -1,6 +1,6 @@
-"""The users of a cluster and their access keys, as administrators change them: here, on every other node, and noted.
+"""Changes to a cluster's users and access keys, which are applied locally, journaled and sent to all other nodes.
 
-What changes something returns sentences about nodes that have not heard of it; none when all have.
+Each method that makes a change returns messages about the nodes that did not receive it. The list is empty on success.
 """
 
 from __future__ import annotations
@@ -24,13 +24,16 @@ _KEY_BYTES = 18
 
 
 def new_key() -> str:
-    """For a user who is not given one."""
+    """Generates a random key for a user."""
     return secrets.token_urlsafe(_KEY_BYTES)
 
 
 class AnyUsers(Protocol):
-    """Users of a cluster in a directory (Users), or elsewhere (remote_users.RemoteUsers). where: how commands name the
-    cluster. tells_keys: whether key() and secret() know what was made earlier."""
+    """The user operations of a local directory (LocalUsers) or of a remote cluster (RemoteUsers).
+
+    where: The argument with which commands name the cluster.
+    can_reveal_keys: Whether key() and secret() can return existing keys.
+    """
 
     @property
     def where(self) -> str: ...
@@ -41,11 +44,11 @@ class AnyUsers(Protocol):
     def all(self) -> list[User]: ...
 
     def access_keys(self) -> list[KeyPair]:
-        """Also those that are over; none that was revoked."""
+        """Returns the access keys, including expired ones but not revoked ones."""
         ...
 
     def find(self, account: str, name: str) -> User:
-        """Raises UserError when there is no such user."""
+        """Returns a user. Raises UserError if there is no such user."""
         ...
 
     def key(self, account: str, name: str) -> str: ...
@@ -55,34 +58,39 @@ class AnyUsers(Protocol):
     def add(self, user: NewUser) -> list[str]: ...
 
     def change_key(self, account: str, name: str, key: str) -> list[str]:
-        """Tokens that the user has end with the old key."""
+        """Changes a user's key, which invalidates the user's tokens."""
         ...
 
     def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> list[str]: ...
 
     def remove(self, account: str, name: str) -> list[str]:
-        """With all access keys."""
+        """Removes a user and revokes all of the user's access keys."""
         ...
 
     def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
-        """until_s: when it ends, in seconds since 1970; None: never. Raises ValueError for a name that is none."""
+        """Creates an access key. Raises ValueError if the name is invalid.
+
+        until_s: The expiry time in Unix seconds, or None for no expiry.
+        """
         ...
 
     def revoke_access_key(self, key_id: str) -> list[str]: ...
 
     def push(self, account: str, name: str) -> list[str]:
-        """Tell the other nodes of a user once more."""
+        """Sends a user to the other nodes again."""
         ...
 
     def rotate_tokens(self, *, drop_old: bool) -> list[str]:
-        """Tokens are sealed with another key from now on. drop_old: and those that were given out end."""
+        """Switches to a new key for encrypting tokens. With drop_old, existing tokens become invalid."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Users:
-    """Of a cluster in a directory. author: who changes them. Everything raises UserError, ConfigError, LockTimeout and
-    OSError."""
+    """The user operations of a local directory. `author` is recorded in the journal.
+
+    Every method may raise UserError, ConfigError, LockTimeout or OSError.
+    """
 
     directory: ClusterDirectory
     author: str
@@ -126,7 +134,10 @@ class Users:
         return self._changed(account, name, "groups", *group_words(groups))
 
     def remove(self, account: str, name: str) -> list[str]:
-        """One of several machines may have missed an earlier removal: the user need not be here."""
+        """Removes a user.
+
+        In a multi-machine cluster the user need not exist here, since another node may have missed a removal.
+        """
         with locked(self.directory):
             self._keys().revoke_all(f"{account}:{name}")
             users = self._users()
@@ -154,7 +165,10 @@ class Users:
         return tell_keys(self.directory, [pair])
 
     def push(self, account: str, name: str) -> list[str]:
-        """Raises UserError for who is neither a user here nor has access keys."""
+        """Sends a user to the other nodes again.
+
+        Raises UserError if the name has neither a user nor access keys here.
+        """
         identity, keys = f"{account}:{name}", self._keys()
         pairs, missed = keys.lines(identity), list[str]()
         if keys.has_user(identity) or not pairs:
@@ -177,12 +191,12 @@ class Users:
 
 
 def group_words(groups: tuple[str, ...]) -> list[str]:
-    """As options of `objstore user`."""
+    """Returns the groups as options of `objstore user`."""
     return [word for group in groups for word in ("--group", group)] or ["--no-groups"]
 
 
 def access_key_facts(pair: KeyPair) -> dict[str, str | bool | None]:
-    """As JSON, without its secret: what scripts write down is read by others."""
+    """Returns an access key as JSON values. The secret is omitted, because others may read what scripts store."""
     return {
         "id": pair.id,
         "user": pair.identity,

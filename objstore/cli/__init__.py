@@ -1,7 +1,10 @@
-"""Layer 7: one module per command: main(argv, *, stdout, stderr, environ) -> exit code.
+"""The command-line interface, which is the top layer.
 
-This package is imported before any command: a SQLite that is too old is named here in one line. The modules of the
-databases would end in a traceback, for want of its constants.
+Each command has a function main(argv, *, stdout, stderr, environ) that returns the exit code. The subcommands of
+`objstore` instead provide add_arguments() and run(), which cli/main.py calls.
+
+Python imports this package before any command, so it checks the SQLite version and reports an old one in a single line.
+Otherwise the database modules would fail with a traceback on the constants that an old version lacks.
 """
 
 from __future__ import annotations
@@ -9,7 +12,7 @@ from __future__ import annotations
 import sys
 
 _SQLITE_MIN = (3, 34, 0)
-"""Of RHEL 9, Debian 11 and Ubuntu 22.04."""
+"""The version shipped with RHEL 9 and Debian 11. Ubuntu 22.04 also meets it."""
 _EX_CONFIG = 78
 
 

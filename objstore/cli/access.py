@@ -1,4 +1,4 @@
-"""objstore access: who may do what to a container or an object, and the rule that decides."""
+"""objstore access: shows a user's permissions on a container or an object, and the rule that decides each one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""objstore user add-key|list-keys|revoke-key|secret DIR: access keys, by which S3 clients sign their requests."""
+"""objstore user add-key|list-keys|revoke-key|secret DIR: manages the access keys with which S3 clients sign
+requests."""
 
 from __future__ import annotations
 
@@ -16,7 +17,7 @@ ACTIONS = ("add-key", "list-keys", "revoke-key", "secret")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> int:
-    """Returns the exit code. Raises UserError, ConfigError."""
+    """Runs one of ACTIONS and returns the exit code. Raises UserError or ConfigError."""
     if arguments.action == "list-keys":
         return _list(users.access_keys(), arguments, terminal)
     if not arguments.user:
@@ -31,14 +32,15 @@ def run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> i
 
 
 def say_missed(missed: list[str], terminal: Terminal) -> int:
-    """missed: sentences about nodes that have not heard of a change. Returns the exit code."""
+    """Prints the messages about nodes that did not receive a change, and returns the exit code."""
     for line in missed:
         terminal.complain(line)
     return FAILED if missed else OK
 
 
 def check_seen(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, *, is_given: bool = False) -> None:
-    """Before something is made that nobody could ever read. Raises CommandError."""
+    """Raises CommandError if a secret that is about to be generated could neither be shown now nor be retrieved
+    later."""
     is_shown = arguments.secrets or (terminal.shows_secrets and not arguments.json)
     if not (users.tells_keys or is_given or is_shown):
         raise CommandError(
@@ -65,8 +67,8 @@ def _add(users: AnyUsers, arguments: argparse.Namespace, terminal: Terminal) -> 
     elif terminal.shows_secrets or arguments.secrets:
         terminal.say(f"{identity}: access key {pair.id}, secret key {pair.secret}")
     else:
-        ask = f"objstore user secret {users.where} {pair.id}"
-        terminal.say(f"{identity}: access key {pair.id}; show its secret with: {ask}")
+        command = f"objstore user secret {users.where} {pair.id}"
+        terminal.say(f"{identity}: access key {pair.id}; show its secret with: {command}")
     return say_missed(missed, terminal)
 
 
@@ -76,7 +78,7 @@ def _list(known: list[KeyPair], arguments: argparse.Namespace, terminal: Termina
         terminal.say(json.dumps([access_key_facts(pair) for pair in pairs], indent=2))
         return OK
     for pair in pairs:
-        over = "" if pair.is_valid(time.time()) else " (expired)"
-        until = f"  until {pair.until}{over}" if pair.until else ""
+        expired = "" if pair.is_valid(time.time()) else " (expired)"
+        until = f"  until {pair.until}{expired}" if pair.until else ""
         terminal.say(f"{pair.id}  {pair.identity}{until}  {pair.name}".rstrip())
     return OK

@@ -1,7 +1,8 @@
-"""objstore-account-audit NAME…: whether all replicas of accounts, containers and objects are there and agree (B5.9).
+"""objstore-account-audit NAME…: checks that all replicas of accounts, containers and objects exist and match.
 
-Crawls from what is named down to the objects: every replica's listing is compared with the others', and every object
-listed by any with its replicas. Only asks; replication mends what it finds. Right after a write replicas may differ.
+The audit descends from the named account or container to the objects. It compares the listings of all replicas, and
+then compares the replicas of every object that any listing contains. It only reads; replication repairs the
+differences. Replicas may legitimately differ right after a write.
 """
 
 from __future__ import annotations
@@ -53,7 +54,11 @@ _Names = tuple[str, ...]
 
 @dataclass(slots=True)
 class Audit:
-    """downloads: bodies are read and compared with their ETag. checked: how many of each kind."""
+    """One run of the audit.
+
+    downloads: Whether bodies are downloaded and verified against their ETag.
+    checked: The number of accounts, containers and objects that were checked.
+    """
 
     survey: Survey
     concurrency: int
@@ -62,13 +67,13 @@ class Audit:
     _pool: ConnectionPool = field(default_factory=ConnectionPool)
 
     def audit(self, names: _Names) -> None:
-        """Raises RingFileError."""
+        """Audits an account, container or object and everything in it. Raises RingFileError."""
         (self._account, self._container, self._one_object)[len(names) - 1](names)
 
     def _account(self, names: _Names) -> None:
         self.checked["accounts"] += 1
-        for container, mine, answering in self.survey.rows(names):
-            self._note_absent((*names, container), "account listing", mine, answering)
+        for container, listed_by, responsive in self.survey.rows(names):
+            self._note_absent((*names, container), "account listing", listed_by, responsive)
             self._container((*names, container))
 
     def _container(self, names: _Names) -> None:
@@ -80,22 +85,22 @@ class Audit:
         index = min((int(each) for each in indexes if each.isdecimal()), default=0)
         rows = self.survey.rows(names)
         while batch := list(islice(rows, _BATCH)):
-            work = deque(((*names, name), {row.etag for row in mine.values()}) for name, mine, _ in batch)
-            for name, mine, answering in batch:
-                self._note_absent((*names, name), "container listing", mine, answering)
-                if len({row.etag for row in mine.values()}) > 1:
+            work = deque(((*names, name), {row.etag for row in listed_by.values()}) for name, listed_by, _ in batch)
+            for name, listed_by, responsive in batch:
+                self._note_absent((*names, name), "container listing", listed_by, responsive)
+                if len({row.etag for row in listed_by.values()}) > 1:
                     self.survey.note(
                         (*names, name), None, "the container's replicas list this object with different ETags"
                     )
-            self._in_turns(work, index)
+            self._audit_batch(work, index)
 
     def _one_object(self, names: _Names) -> None:
         replies = self.survey.found(names[:2], self.survey.ask(names[:2], "HEAD"))
         index = next((reply.headers.get(POLICY_INDEX, "0") for reply in replies), "0")
         self._object(names, set(), int(index) if index.isdecimal() else 0)
 
-    def _in_turns(self, work: deque[tuple[_Names, set[str]]], policy_index: int) -> None:
-        """All of a batch, `concurrency` at once."""
+    def _audit_batch(self, work: deque[tuple[_Names, set[str]]], policy_index: int) -> None:
+        """Audits a batch of objects, at most `concurrency` at a time."""
 
         def run() -> None:
             while work:
@@ -106,19 +111,19 @@ class Audit:
             task.join()
 
     def _object(self, names: _Names, listed: set[str], policy_index: int) -> None:
-        """listed: ETags that listings give it."""
+        """Audits one object. `listed` holds the ETags that the container listings report for it."""
         self.checked["objects"] += 1
         found = self.survey.found(names, self.survey.ask(names, "HEAD", policy_index=policy_index))
-        etags = {_bare(reply.headers.get("etag", "")) for reply in found}
+        etags = {_bare_etag(reply.headers.get("etag", "")) for reply in found}
         if len(etags) > 1:
             self.survey.note(names, None, f"the replicas have different ETags: {', '.join(sorted(etags))}")
-        elif etags and len(listed) == 1 and not etags & {_bare(each) for each in listed}:
+        elif etags and len(listed) == 1 and not etags & {_bare_etag(each) for each in listed}:
             # A manifest is listed with the ETag of its contents.
             if not any(ROW_ETAG in reply.headers for reply in found):
                 self.survey.note(names, None, f"the ETag is {min(etags)}, but the listing has {min(listed)}")
         if self.downloads:
             for reply in found:
-                self._download(names, reply.node, _bare(reply.headers.get("etag", "")), policy_index)
+                self._download(names, reply.node, _bare_etag(reply.headers.get("etag", "")), policy_index)
 
     def _download(self, names: _Names, node: Node, etag: str, policy_index: int) -> None:
         ring = self.survey.ring(policy_directory("object", policy_index))
@@ -145,9 +150,9 @@ class Audit:
         elif digest.hexdigest() != etag:
             self.survey.note(names, node, f"the MD5 of the body is {digest.hexdigest()}, but the ETag is {etag}")
 
-    def _note_absent(self, names: _Names, what: str, mine: Iterable[Node], answering: Sequence[Node]) -> None:
-        present = set(mine)
-        for node in answering:
+    def _note_absent(self, names: _Names, what: str, listed_by: Iterable[Node], responsive: Sequence[Node]) -> None:
+        present = set(listed_by)
+        for node in responsive:
             if node not in present:
                 self.survey.note(names, node, f"missing from this replica's {what}")
 
@@ -189,23 +194,23 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    asked = [parsed(text) for text in (arguments.names or _lines_of_stdin())]
-    if not asked:
+    paths = [parsed(text) for text in (arguments.names or _lines_of_stdin())]
+    if not paths:
         raise CommandError("specify an account, or pass names on standard input; see --help", code=USAGE)
     cluster = load_cluster(arguments.ring_dir)
     with calling_as(identity_of(cluster)):
         survey = Survey(cluster, tool_client("account-audit", ANSWER_TIMEOUT_S))
         audit = Audit(survey, arguments.concurrency, arguments.download)
     try:
-        for names in asked:
+        for names in paths:
             audit.audit(names)
     except RingFileError as error:
         raise CommandError(str(error)) from None
-    _tell(audit, arguments, terminal)
+    _print_report(audit, arguments, terminal)
     return FAILED if survey.problems else OK
 
 
-def _tell(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> None:
+def _print_report(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> None:
     problems = audit.survey.problems
     if arguments.json:
         checked = {kind: audit.checked[kind] for kind in ("accounts", "containers", "objects")}
@@ -225,7 +230,7 @@ def _tell(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> No
 
 
 def parsed(text: str) -> _Names:
-    """The names of /v1/account/container/object, account/container, … Raises CommandError."""
+    """Splits a path such as /v1/account/container/object or account/container into names. Raises CommandError."""
     names = tuple(unquote(text, errors="surrogateescape").strip("\n").lstrip("/").split("/", 3))
     if names[0] in ("v1", "v1.0"):
         names = names[1:]
@@ -243,7 +248,7 @@ def _lines_of_stdin() -> Iterator[str]:
         yield from (line for line in typed(sys.stdin.read).split("\n") if line.strip())
 
 
-def _bare(etag: str) -> str:
+def _bare_etag(etag: str) -> str:
     return etag.strip('"').partition(";")[0]
 
 

@@ -1,4 +1,4 @@
-"""objstore-account-info FILE: what one account database says, and where it belongs."""
+"""objstore-account-info FILE: shows the contents of one account database and where it belongs."""
 
 from __future__ import annotations
 

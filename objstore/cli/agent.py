@@ -1,5 +1,8 @@
-"""The agent of a node as a process under `objstore up` or objstore-agent: TLS on the node's own address, and the
-holder's rounds."""
+"""The agent process of a node, run by `objstore up` or objstore-agent.
+
+The process serves the agent's API over TLS on the node's address. On the ring coordinator it also runs the distribution
+rounds.
+"""
 
 from __future__ import annotations
 
@@ -39,13 +42,16 @@ _LIMITS = ServerLimits(
     head_timeout_s=10.0, keepalive_timeout_s=5.0, client_timeout_s=10.0, body_bytes_per_s=10_000.0, max_connections=512
 )
 _THREADS = 8
-"""Calls of other agents at once: rounds and changes are few, and each waits for files."""
+"""Number of concurrent calls from other agents. Rounds and changes are rare, and each one waits for file I/O."""
 _log = logging.getLogger("objstore.agent")
 
 
 def program(directory: ClusterDirectory, *, is_alone: bool = False) -> Program | None:
-    """None for a directory that is no node among others. is_alone: it is all that is started here, and logs to standard
-    error. Raises CannotStart."""
+    """Returns the agent's Program, or None if the directory is not a node of a multi-machine cluster.
+
+    is_alone: The agent is the only program under this supervisor and logs to standard error.
+    Raises CannotStart.
+    """
     if not is_of_several(directory):
         return None
     try:
@@ -64,32 +70,33 @@ def program(directory: ClusterDirectory, *, is_alone: bool = False) -> Program |
 
 
 def serve(directory: ClusterDirectory, is_alone: bool, worker: Worker) -> None:
-    """Run in the child until the supervisor asks it to stop. Raises CannotStart.
+    """Runs in the child process until the supervisor stops it. Raises CannotStart.
 
-    Nothing is made green here but what waits for the hub: native threads may use sockets, and log."""
+    The standard library is not patched for green threads here, so that native threads can use sockets and logging.
+    """
     if not is_alone:
         logs.log_to_file(directory.log_file(ROLE, worker.program.node))
-    rounds, served, tls = _prepared(directory)
+    rounds, served, tls = _prepare(directory)
     (sock,) = worker.sockets.values()
     http = Server(sock, AgentApp(served, rounds.in_thread), limits=_LIMITS, logger=_log, tls=tls)
     task = green.spawn(http.serve)
-    pet = spawn_watchdog()
+    watchdog = spawn_watchdog()
     loop = green.spawn(rounds.run, served)
     green.sleep(0)
     _log.info("serving role=%s node=%s address=%s:%d", ROLE, worker.program.node, *worker.program.addresses[0])
     worker.ready()
     worker.wait_for_stop()
-    # At a reload another agent makes the rounds by now, and may know newer members.
+    # During a reload, the new agent is already running the rounds and may have a newer member list.
     loop.kill()
     http.drain(worker.grace_s)
     task.join()
-    if pet is not None:
-        pet.kill()
+    if watchdog is not None:
+        watchdog.kill()
     _log.info("stopped role=%s node=%s", ROLE, worker.program.node)
 
 
-def _prepared(directory: ClusterDirectory) -> tuple[_Rounds, agent.Agent, ssl.SSLContext]:
-    """(what makes the rounds, the agent, the TLS of its server). Raises CannotStart."""
+def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, agent.Agent, ssl.SSLContext]:
+    """Returns the round scheduler, the agent and the server's TLS context. Raises CannotStart."""
     try:
         gate = rsync_gate(directory.etc, glance(directory))
         rounds = _Rounds(green.ThreadPool(_THREADS), gate.addresses, partial(_admit_to_rsync, directory))
@@ -120,7 +127,7 @@ def _admit_to_rsync(directory: ClusterDirectory, addresses: Sequence[str]) -> No
 
 
 class _Rounds:
-    """The holder's rounds, one after the other: every ROUND_EVERY_S, and at once when something has changed."""
+    """The scheduler of the ring coordinator's rounds, which runs one every ROUND_EVERY_S and right after a change."""
 
     def __init__(
         self,
@@ -128,42 +135,46 @@ class _Rounds:
         addresses: Callable[[], Sequence[str]],
         on_addresses: Callable[[Sequence[str]], None],
     ) -> None:
-        """addresses: of whoever may connect, by rings, members and configuration. on_addresses: called with them when
-        they have changed; both in a native thread."""
+        """Stores two callbacks, which both run in a native thread.
+
+        addresses: Returns the addresses that may connect, according to the rings, the members and the configuration.
+        on_addresses: Is called with these addresses whenever they change.
+        """
         self._pool = pool
         self._find_addresses = addresses
         self._on_addresses = on_addresses
         self._addresses: Sequence[str] = ()
-        self._is_wanted = False
+        self._is_requested = False
         self._due = green.Future()
 
     def wake(self) -> None:
-        """From any thread: a round is wanted when the call that runs in it has ended."""
-        self._is_wanted = True
+        """Requests a round as soon as the current call has finished. Any thread may call this method."""
+        self._is_requested = True
 
     def in_thread(self, call: Callable[[], bytes]) -> bytes:
-        """Run a call of AgentApp in a native thread. Raises what the call raises."""
+        """Runs an AgentApp call in a native thread and propagates its exceptions."""
         try:
             return self._pool.run(call)
         finally:
-            if self._is_wanted and not self._due.is_set:
+            if self._is_requested and not self._due.is_set:
                 self._due.set()
 
     def run(self, served: Agent) -> None:
-        # Whoever holds may be starting too, or be another by now.
+        # The ring coordinator may still be starting, or another node may have taken over the role.
         with contextlib.suppress(DomainError):
             self._pool.run(served.announce)
         is_again = False
         while True:
-            self._is_wanted, self._due = False, green.Future()
-            # What a round has found out reaches all nodes with the next: that comes at once, but never twice.
+            self._is_requested, self._due = False, green.Future()
+            # The results of a round reach all nodes in the next one. That round runs immediately, but never twice in a
+            # row.
             is_again = self._round(served) and not is_again
-            self._tell_addresses()
+            self._publish_addresses()
             if not is_again:
                 with contextlib.suppress(green.TimedOut):
                     self._due.wait(ROUND_EVERY_S)
 
-    def _tell_addresses(self) -> None:
+    def _publish_addresses(self) -> None:
         try:
             addresses = self._pool.run(self._find_addresses)
             if addresses != self._addresses:
@@ -173,11 +184,11 @@ class _Rounds:
             _log.error("cannot update the nodes that rsync admits: %s", error)
 
     def _round(self, served: Agent) -> bool:
-        """Whether there is news."""
+        """Runs one round and returns whether it learned anything new."""
         try:
             return self._pool.run(served.round)
         except (DomainError, OSError) as error:
             _log.error("the distribution round failed: %s", error)
-        except Exception:  # The boundary of a round: the next one may go better.
+        except Exception:  # A failed round must not end the loop; the next one may succeed.
             _log.exception("the distribution round failed")
         return False

@@ -1,7 +1,7 @@
-"""objstore-agent DIR: the agent of a node whose servers and daemons are started one by one, as by systemd.
+"""objstore-agent DIR: runs the agent of a node whose servers and daemons are started separately, as by systemd.
 
-`objstore up DIR` runs the same agent itself. Meant for a service manager: log on standard error, READY=1, RELOADING=1
-and the watchdog's sign of life to systemd.
+`objstore up DIR` runs the same agent itself. This command is meant for a service manager. It logs to standard error and
+sends READY=1, RELOADING=1 and watchdog notifications to systemd.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def main(
     stderr: TextIO | None = None,
     environ: Mapping[str, str] | None = None,
 ) -> int:
-    """Serve until SIGTERM; returns the exit code."""
+    """Serves until SIGTERM and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     parser = argparse.ArgumentParser(
         prog="objstore-agent",
@@ -68,9 +68,9 @@ def _serve(directory: ClusterDirectory) -> int:
     process.set_title(agent.ROLE, "-", str(directory.root))
     logs.log_to_stderr()
     try:
-        # rsync's locks lie there; `objstore up` has it made for its own.
+        # rsync keeps its lock files here. `objstore up` creates this directory itself.
         directory.run.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # The daemons' units may write there, but not make it.
+        # The daemons' systemd units may write to these directories but cannot create them.
         for node in directory.node_names():
             directory.cache(node).mkdir(parents=True, exist_ok=True)
         return Supervisor(plan, Options(str(directory.root)), say=lambda text: None).run()

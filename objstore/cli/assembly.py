@@ -1,4 +1,4 @@
-"""From an ini file to the application a server runs: the pipeline completed, then built by PasteDeploy."""
+"""Assembly of a server's WSGI application: the pipeline of its ini file is completed and then built by PasteDeploy."""
 
 from __future__ import annotations
 
@@ -16,14 +16,17 @@ from objstore.config.report import check, pipeline
 from objstore.proxy.app import app_factory
 
 _PIPELINE = "pipeline:main"
-_NOT_INSIDE = frozenset({"gatekeeper", "tempauth", "keystoneauth", "authtoken"})
-"""Filters that stop what a daemon has to say: the one takes its X-Backend-* headers away, the others ask who it is."""
+_NOT_INTERNAL = frozenset({"gatekeeper", "tempauth", "keystoneauth", "authtoken"})
+"""Filters that would block a daemon's requests.
+
+The gatekeeper strips X-Backend-* headers, and the others require authentication.
+"""
 
 
 def completed(ini: IniFile) -> tuple[IniFile, list[str]]:
-    """A proxy's file with the filters that must not be missing, and a note for each that was put in.
+    """Returns the proxy's configuration with all required filters, and a note for each filter that was inserted.
 
-    Raises ConfigError when filters stand in an order that is unsafe.
+    Raises ConfigError if the filters are in an unsafe order.
     """
     names, notes = rules.complete(pipeline(ini))
     wrong = rules.problems(names)
@@ -37,10 +40,10 @@ def completed(ini: IniFile) -> tuple[IniFile, list[str]]:
 
 
 def _with_pipeline(ini: IniFile, names: list[str]) -> IniFile:
-    """The file with these filters in its pipeline; those without a section have their defaults."""
+    """Returns the configuration with the given pipeline. Filters that have no section get their defaults."""
     sections = dict(ini.sections)
     if _PIPELINE not in sections:
-        # Only [app:main]: PasteDeploy would not know which of the two `main` means.
+        # The file has only [app:main]. It is renamed, because `main` would be ambiguous next to [pipeline:main].
         names[-1] = "proxy-server"
         sections["app:proxy-server"] = sections.pop("app:main")
     sections[_PIPELINE] = {"pipeline": Entry("pipeline", " ".join(names), ini.path, 0)}
@@ -52,7 +55,7 @@ def _with_pipeline(ini: IniFile, names: list[str]) -> IniFile:
 
 
 def build(ini: IniFile, role: str) -> tuple[Any, list[str]]:
-    """The WSGI application of a file and notes for the log. Raises ConfigError with every problem."""
+    """Returns the WSGI application and notes for the log. Raises ConfigError, which lists every problem."""
     if role != "proxy-server":
         return load_app(ini), []
     full, notes = completed(ini)
@@ -60,7 +63,7 @@ def build(ini: IniFile, role: str) -> tuple[Any, list[str]]:
 
 
 def _filters(ini: IniFile) -> list[str]:
-    """The entry points of a pipeline's filters, whatever their sections are called."""
+    """Returns the entry point names of the pipeline's filters, regardless of the names of their sections."""
     names = []
     for name in pipeline(ini)[:-1]:
         use = ini.entries(f"filter:{name}").get("use")
@@ -71,12 +74,17 @@ def _filters(ini: IniFile) -> list[str]:
 def internal_pipeline(
     daemon_ini: IniFile, swift_dir: Path, path: str = "", filters: Sequence[str] = (), without: Sequence[str] = ()
 ) -> Any:
-    """The proxy that a daemon uses inside its process: of the internal-client.conf at `path`; without one, of the
-    daemon's own file, where Swift's object-expirer.conf has it; without either, the proxy alone with its defaults.
-    filters: those that the daemon cannot do without; a file that does not name one gets it, innermost but for the next
-    and for encryption. without: those that would hide from this daemon what it has to see.
+    """Builds the in-process proxy that a daemon uses.
 
-    Raises ConfigError: a file that cannot be used, or filters that are no good inside."""
+    The configuration comes from the internal-client.conf at `path`. Without a path it comes from the daemon's own file,
+    which is where Swift's object-expirer.conf has it. If that file has no proxy either, the proxy runs with its
+    defaults.
+
+    filters: Filters that the daemon requires. A missing one is inserted as far inside as possible, but before the
+    filters that follow it in this list and before encryption.
+    without: Filters that are not allowed, because they would hide data that this daemon must see.
+    Raises ConfigError if the file cannot be used or names a filter that is not allowed in an internal pipeline.
+    """
     ini = read_ini(Path(path)) if path else daemon_ini
     if not path and not _has_proxy(ini):
         app = app_factory({"swift_dir": str(swift_dir)})
@@ -89,7 +97,7 @@ def internal_pipeline(
     problems = list(check(ini).problems)
     line = ini.entries(_PIPELINE).get("pipeline")
     for name in pipeline(ini):
-        if rules.canonical(name) in _NOT_INSIDE or rules.canonical(name) in without:
+        if rules.canonical(name) in _NOT_INTERNAL or rules.canonical(name) in without:
             place = f"{line.file}:{line.line}" if line is not None else str(ini.path)
             problems.append(
                 ConfigProblem(place, _PIPELINE, "pipeline", name, "an internal pipeline without this filter")
@@ -100,8 +108,10 @@ def internal_pipeline(
 
 
 def _with_filters(ini: IniFile, filters: Sequence[str]) -> IniFile:
-    """The file with those filters that it does not name: each before those that come after it in `filters`, and before
-    encryption, outside of which everything is plain text."""
+    """Returns the configuration with the missing `filters` inserted.
+
+    Each one goes before the filters that follow it in `filters`, and before encryption, so that it sees plain text.
+    """
     names = list(pipeline(ini))
     for number, name in enumerate(filters):
         known = [rules.canonical(each) for each in names]

@@ -1,4 +1,4 @@
-"""What `objstore up` prints when a cluster is ready: where it is, who may use it, lines that work as printed."""
+"""The banner that `objstore up` prints when a cluster is ready: endpoints, credentials and commands to paste."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ _OLD_REGIONS = frozenset(
         "us-west-2",
     }
 )  # fmt: skip
-"""For these, boto3 and aws sign URLs with the weaker version 2, unless their configuration says otherwise."""
+"""In these regions boto3 and the aws CLI presign URLs with the weaker signature version 2, unless configured
+otherwise."""
 
 
 def banner(
@@ -38,7 +39,10 @@ def banner(
     is_detached: bool,
     has_console: bool = True,
 ) -> Iterator[str]:
-    """Lines. Without shows_key the key is not among them: the lines to paste ask for it when they are run."""
+    """Yields the lines of the banner.
+
+    Without shows_key they contain no secrets; the commands fetch them when they run.
+    """
     command = _command(environ)
     stop = f"{command} down {shlex.quote(str(directory.root))}" if is_detached else "Ctrl-C"
     yield f"ready: {directory.root} (stop it with: {stop})"
@@ -55,27 +59,27 @@ def banner(
     if user is None:
         return
     auth = f"{url}/auth/v1.0"
-    ask = f"{command} user key {shlex.quote(str(directory.root))} {shlex.quote(user.identity)}"
+    lookup = f"{command} user key {shlex.quote(str(directory.root))} {shlex.quote(user.identity)}"
     yield f"  auth URL   {auth}"
     yield f"  account    AUTH_{user.account}"
     yield f"  user       {user.identity}"
-    yield f"  key        {user.key}" if shows_key else f"  key        (not a terminal; show it with: {ask})"
+    yield f"  key        {user.key}" if shows_key else f"  key        (not a terminal; show it with: {lookup})"
     yield ""
     yield f"  {command} ls --cluster {shlex.quote(str(directory.root))}"
-    yield from _lines_to_paste(auth, user, shlex.quote(user.key) if shows_key else f'"$({ask})"')
+    yield from _lines_to_paste(auth, user, shlex.quote(user.key) if shows_key else f'"$({lookup})"')
     s3, pair = s3_settings(directory.proxy_conf), _pair_of(directory, user)
     if s3.enabled and pair is not None:
-        ask = f"{command} user secret {shlex.quote(str(directory.root))} {pair.id}"
+        lookup = f"{command} user secret {shlex.quote(str(directory.root))} {pair.id}"
         yield ""
         yield "  S3, at the same endpoint"
         yield f"  access key {pair.id}"
-        yield f"  secret key {pair.secret}" if shows_key else f"  secret key (not a terminal; show it with: {ask})"
+        yield f"  secret key {pair.secret}" if shows_key else f"  secret key (not a terminal; show it with: {lookup})"
         yield ""
-        yield from _lines_for_s3(url, region_for(s3), pair.id, pair.secret if shows_key else f'"$({ask})"')
+        yield from _lines_for_s3(url, region_for(s3), pair.id, pair.secret if shows_key else f'"$({lookup})"')
 
 
 def _operator(directory: ClusterDirectory, command: str, *, shows_key: bool) -> Iterator[str]:
-    """Who may administer the cluster in its console."""
+    """Yields the line about the user who may administer the cluster in the console."""
     try:
         users = UserFile.open(directory.proxy_conf, Fs()).users()
     except ConfigError:
@@ -94,7 +98,7 @@ def _operator(directory: ClusterDirectory, command: str, *, shows_key: bool) -> 
 
 
 def first_user(directory: ClusterDirectory) -> User | None:
-    """The first user in the proxy's file; None when it has no tempauth."""
+    """Returns the first user in the proxy's configuration, or None if there is no tempauth user."""
     try:
         users = UserFile.open(directory.proxy_conf, Fs()).users()
     except ConfigError:
@@ -103,18 +107,24 @@ def first_user(directory: ClusterDirectory) -> User | None:
 
 
 def _pair_of(directory: ClusterDirectory, user: User) -> KeyPair | None:
-    """An access key of a user: the default one, unless it was revoked."""
+    """Returns a valid access key of the user, which is the default key unless that was revoked."""
     pairs = AccessKeyFile.open(directory, Fs()).pairs()
     return next((pair for pair in pairs if pair.identity == user.identity and pair.is_valid(time.time())), None)
 
 
 def region_for(s3: S3Settings) -> str:
-    """The region that clients are told: the store's, or, where any will do, one whose links are signed by version 4."""
+    """Returns the region to suggest to clients.
+
+    This is the configured region, unless clients would presign with version 2 there and the proxy accepts any region.
+    """
     return LINKS_REGION if s3.location in _OLD_REGIONS and not s3.check_region else s3.location
 
 
 def _lines_for_s3(url: str, region: str, key_id: str, secret: str) -> Iterator[str]:
-    """Each works by itself. The secret is in the environment: everybody on the machine may read command lines."""
+    """Yields self-contained commands.
+
+    They pass the secret in the environment, because command lines are visible to all users.
+    """
     keys = f"AWS_ACCESS_KEY_ID={key_id} AWS_SECRET_ACCESS_KEY={secret} AWS_DEFAULT_REGION={shlex.quote(region)}"
     aws = f"aws --endpoint-url {url} s3"
     yield f"  (export {keys}; {aws} mb s3://{_BUCKET}; echo hello | {aws} cp - s3://{_BUCKET}/hello.txt)"
@@ -132,5 +142,5 @@ def _lines_to_paste(auth: str, user: User, key: str) -> Iterator[str]:
 
 
 def _command(environ: Mapping[str, str]) -> str:
-    """The objstore that was called, by a path that works from any directory."""
+    """Returns the path of the objstore command that was run, in a form that works from any directory."""
     return shlex.quote(environ.get("OBJSTORE_COMMAND", "objstore"))

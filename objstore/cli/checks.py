@@ -1,4 +1,4 @@
-"""Everything that must hold before a cluster directory is started, as lines for a human."""
+"""The checks that a cluster directory must pass before it is started. Problems are returned as readable lines."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from objstore.config.errors import ConfigError
 
 
 def all_problems(directory: ClusterDirectory) -> tuple[list[str], list[str]]:
-    """(problems, notes) of a cluster directory; it can be started when there are no problems."""
+    """Returns (problems, notes) for a cluster directory. The cluster can be started if there are no problems."""
     _, lines, notes = checked(directory)
     return lines, notes
 
 
 def checked(directory: ClusterDirectory) -> tuple[list[ServerFile], list[str], list[str]]:
-    """(servers, problems, notes). Rings and data are looked at only when the settings are right."""
+    """Returns (servers, problems, notes). The rings and the data are checked only if the settings are valid."""
     lines: list[str] = []
     notes: list[str] = []
     servers: list[ServerFile] = []

@@ -1,4 +1,4 @@
-"""objstore config check DIR|FILE: everything that is wrong, without starting anything."""
+"""objstore config check DIR|FILE: reports all configuration problems without starting anything."""
 
 from __future__ import annotations
 

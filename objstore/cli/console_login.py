@@ -1,10 +1,10 @@
-"""The cluster that a command administers: a directory on this machine, or the address of a console anywhere.
+"""Selection of the cluster that a command administers: a local directory, or the address of a console.
 
-    objstore user list ~/cluster                                 who may read and write its files
-    objstore user list https://storage.example.com:8090          who administers all accounts, from any machine
+    objstore user list ~/cluster                            needs read and write access to the files
+    objstore user list https://storage.example.com:8090     needs a cluster administrator's credentials
 
-As whom: --as ACCOUNT:USER or ST_USER, with the key in ST_KEY or typed; or what the commands for users take from the
-environment for Keystone and for tokens (login.py).
+The user comes from --as ACCOUNT:USER or ST_USER, and the key from ST_KEY or a prompt. The Keystone and token variables
+that cli/login.py reads work as well.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.connections import Trust
 from objstore.client.login import Login, PasswordV1
 
-_AS_WHOM = (
+_NO_CREDENTIALS = (
     "no credentials were given; use one of:",
     "  --as ACCOUNT:USER (or ST_USER), with the key in ST_KEY",
     "  OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME in the environment, for Keystone",
@@ -32,7 +32,7 @@ _AS_WHOM = (
 
 @contextmanager
 def console_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Console | None]:
-    """None for a directory. What the console or the network says ends the command with one line."""
+    """Yields a client for the console, or None for a directory. Console and network errors become a CommandError."""
     if isinstance(arguments.directory, Path):
         yield None
         return
@@ -48,18 +48,18 @@ def console_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Co
 
 
 def _login(arguments: argparse.Namespace, environ: Mapping[str, str], terminal: Terminal) -> Callable[[str], Login]:
-    """What Console wants."""
+    """Returns the callback that ConsoleClient needs, which maps the Swift API endpoint to a Login."""
     user = arguments.login_user or environ.get("ST_USER", "")
     if user:
-        key = environ.get("ST_KEY", "") or _typed_key(user, terminal)
+        key = environ.get("ST_KEY", "") or _prompt_for_key(user, terminal)
         return lambda endpoint: PasswordV1(environ.get("ST_AUTH") or f"{endpoint}/auth/v1.0", user, key)
     known = of_openstack(environ)
     if known is None:
-        raise CommandError(*_AS_WHOM, code=USAGE)
+        raise CommandError(*_NO_CREDENTIALS, code=USAGE)
     return lambda _: known
 
 
-def _typed_key(user: str, terminal: Terminal) -> str:
+def _prompt_for_key(user: str, terminal: Terminal) -> str:
     if not terminal.can_ask:
         raise CommandError(f"the key of {user} is missing: set ST_KEY", code=USAGE)
     return getpass.getpass(f"key of {user}: ")

@@ -1,8 +1,9 @@
-"""objstore-container-deleter: have a container's objects deleted by the expirers, in the background (B5.11).
+"""objstore-container-deleter: queues a container's objects for background deletion by the expirers.
 
-For each object of the listing an entry goes into the expirers' queue (wire/expiry_queue.py): the object goes as it was
-at that moment, and one that was written later stays. It is the object that goes: of a large one the manifest, in a
-container that keeps versions the newest.
+The command adds an entry to the expirers' queue (wire/expiry_queue.py) for each object in the listing. The entry
+deletes the object as of its timestamp, so an object that was written later is kept. Only the object itself is deleted.
+For a large object that is the manifest, and in a versioned container it is the newest version.
+
 See doc/formats/objects.md.
 """
 
@@ -80,18 +81,20 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     client = InternalClient(app, "objstore container-deleter")
     queue = _Queue(arguments, cluster, rows)
     path = f"/v1/{arguments.account}/{arguments.container}"
-    _check_there(client, path)
+    _require_container(client, path)
     try:
         for names in _pages(client, path, arguments):
             if not queue.add(names):
-                return _tell(queue, arguments, terminal, "a majority of the queue's servers did not accept the entries")
+                return _print_result(
+                    queue, arguments, terminal, "a majority of the queue's servers did not accept the entries"
+                )
     except ListingFailed as error:
-        return _tell(queue, arguments, terminal, str(error))
-    return _tell(queue, arguments, terminal)
+        return _print_result(queue, arguments, terminal, str(error))
+    return _print_result(queue, arguments, terminal)
 
 
 class _Queue:
-    """count: objects that are queued; last: the name of the last of them."""
+    """The writer of queue entries. `count` is the number of queued objects, and `last` is the name of the last one."""
 
     def __init__(self, arguments: argparse.Namespace, cluster: Cluster, rows: QueueRows) -> None:
         self._names = (arguments.account, arguments.container)
@@ -103,9 +106,12 @@ class _Queue:
         self.last = ""
 
     def add(self, names: list[str]) -> bool:
-        """In order, so that `last` is where to go on; entries that are queued twice do no harm."""
+        """Queues a page of names and returns whether it was accepted.
+
+        Pages must be added in order, so that `last` is the resume marker. Queuing an entry twice is harmless.
+        """
         by_container: dict[str, list[ContainerUpdate]] = {}
-        # The rows are of now: the same entry may have been there before, and have been removed.
+        # The rows carry the current time, because the same entry may have been queued and removed before.
         now = self._clock.now()
         for name in names:
             row = self._queue.deletion(self._at, (*self._names, name), now)
@@ -118,7 +124,7 @@ class _Queue:
         return True
 
 
-def _check_there(client: InternalClient, path: str) -> None:
+def _require_container(client: InternalClient, path: str) -> None:
     response = client.request("HEAD", path)
     response.discard()
     if response.status == HTTPStatus.NOT_FOUND:
@@ -138,7 +144,7 @@ def _pages(client: InternalClient, path: str, arguments: argparse.Namespace) -> 
             yield names
 
 
-def _tell(queue: _Queue, arguments: argparse.Namespace, terminal: Terminal, problem: str = "") -> int:
+def _print_result(queue: _Queue, arguments: argparse.Namespace, terminal: Terminal, problem: str = "") -> int:
     if problem:
         terminal.complain(f"{problem}; resume with: --marker {json.dumps(queue.last or arguments.marker)}")
     if arguments.json:

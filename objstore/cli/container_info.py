@@ -1,4 +1,4 @@
-"""objstore-container-info FILE: what one container database says, and where it belongs."""
+"""objstore-container-info FILE: shows the contents of one container database and where it belongs."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""What objstore-init does to processes: start them detached, and signal those that its pid files name.
+"""The actions of objstore-init: starting detached processes, and signalling the processes that its pid files name.
 
-A start is done when the process has said READY=1, which it says to a service manager's socket; for that moment this
-command is one. What a process writes to standard error goes to <run dir>/<server>.err, and is shown when it does not
-start. Set log_file, which is rotated, for what it has to say later.
+A start is complete when the process sends READY=1 to the service manager's socket, which this command provides during
+the start. The process's standard error goes to <run dir>/<server>.err and is shown if the start fails. For later
+output, set log_file, which is rotated.
 """
 
 from __future__ import annotations
@@ -27,13 +27,17 @@ from objstore.runtime.pid_files import PidFile, module_of
 READY_WITHIN_S = 60.0
 _POLL_S = 0.05
 _ERROR_LINES = 20
-_OF_A_MANAGER = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
+_SERVICE_MANAGER_VARIABLES = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
 
 
 @dataclass(frozen=True, slots=True)
 class How:
-    """is_once: one pass of a daemon. is_foreground: with this terminal, until it ends. waits: until it serves, or its
-    pass is over."""
+    """The options for starting processes.
+
+    is_once: Run one pass of a daemon.
+    is_foreground: Stay attached to the terminal until the process exits.
+    waits: Wait until the process is ready, or until its pass has finished.
+    """
 
     is_once: bool = False
     is_foreground: bool = False
@@ -41,51 +45,54 @@ class How:
 
     @property
     def is_attached(self) -> bool:
-        """Whether this command lives as long as what it starts."""
+        """Whether this command runs for as long as the processes that it starts."""
         return self.is_foreground or (self.is_once and self.waits)
 
 
 def start(files: Sequence[PidFile], how: How, run_dir: Path, terminal: Terminal) -> bool:
-    """Whether all of them run (or ran, with is_once)."""
+    """Starts the processes and returns whether all of them are running or, with is_once, have succeeded."""
     if how.is_once:
         servers = [file.server for file in files if file.server in ROLE_PORTS]
         for server in servers:
             terminal.say(f"{server}: skipped, because only daemons can run a single pass")
         files = [file for file in files if file.server not in ROLE_PORTS]
     if how.is_attached:
-        with _only_one(run_dir):
+        with _run_dir_lock(run_dir):
             children = [_spawn(file, how, None, terminal) for file in files]
-        # Outside the lock: this may take hours.
+        # Wait outside the lock, because this may take hours.
         return all([child is not None and _wait_for_end(child, terminal) for child in children])
-    with _only_one(run_dir):
-        # All at once, then wait for each: most of a start is loading code.
+    with _run_dir_lock(run_dir):
+        # Start all processes before waiting for any, because most of the start time is spent loading code.
         starts = [_begin(file, how, terminal) for file in files]
-        return all([_ended_well(begun, terminal) for begun in starts])
+        return all([_finish_start(pending, terminal) for pending in starts])
 
 
-def _begin(file: PidFile, how: How, terminal: Terminal) -> _Begun:
+def _begin(file: PidFile, how: How, terminal: Terminal) -> _PendingStart:
     manager = _Manager() if how.waits else None
     child = _spawn(file, how, manager, terminal)
     if child is not None and manager is None:
         terminal.say(f"{file.server}: started, pid {child.process.pid} ({file.conf})")
-    return _Begun(file, child, manager)
+    return _PendingStart(file, child, manager)
 
 
-def _ended_well(begun: _Begun, terminal: Terminal) -> bool:
-    """Whether it runs, if only since before."""
+def _finish_start(pending: _PendingStart, terminal: Terminal) -> bool:
+    """Waits for a start and returns whether the process is running, even if it was running before."""
     try:
-        if begun.child is None:
-            return begun.file.process() is not None
-        return begun.manager is None or begun.manager.wait(begun.child, terminal)
+        if pending.child is None:
+            return pending.file.process() is not None
+        return pending.manager is None or pending.manager.wait(pending.child, terminal)
     finally:
-        if begun.manager is not None:
-            begun.manager.close()
+        if pending.manager is not None:
+            pending.manager.close()
 
 
 def stop(files: Sequence[PidFile], wait_s: float, kills_then: bool, terminal: Terminal) -> bool:
-    """Ask all to end, then wait. wait_s: 0 does not wait. Whether all have ended."""
-    asked = _signal_all(files, signal.SIGTERM, terminal)
-    left = _wait_until_gone(asked, wait_s) if wait_s else []
+    """Sends SIGTERM to the processes, waits up to wait_s seconds, and returns whether all have exited.
+
+    A wait_s of 0 does not wait. With kills_then, the remaining processes are killed.
+    """
+    signalled = _signal_all(files, signal.SIGTERM, terminal)
+    left = _wait_until_gone(signalled, wait_s) if wait_s else []
     if left and kills_then:
         for file in left:
             terminal.complain(f"{file.server}: still running after {wait_s:g} s; killed")
@@ -98,18 +105,18 @@ def stop(files: Sequence[PidFile], wait_s: float, kills_then: bool, terminal: Te
 
 
 def kill(files: Sequence[PidFile], wait_s: float, terminal: Terminal) -> bool:
-    """SIGKILL; the kernel then ends the workers as well."""
+    """Sends SIGKILL and returns whether all processes have exited. The kernel then terminates their workers too."""
     left = _wait_until_gone(_signal_all(files, signal.SIGKILL, terminal), max(wait_s, 1.0))
     return not left
 
 
 def reload(files: Sequence[PidFile], terminal: Terminal) -> bool:
-    """Whether all run and were told."""
+    """Sends SIGHUP and returns whether all processes were running and received it."""
     return len(_signal_all(files, signal.SIGHUP, terminal)) == len(files)
 
 
 def _signal_all(files: Sequence[PidFile], number: signal.Signals, terminal: Terminal) -> list[PidFile]:
-    """Those that run and got the signal. The pid file of what does not run is removed."""
+    """Returns the pid files of the processes that received the signal. Stale pid files are removed."""
     signalled = []
     for file in files:
         try:
@@ -128,7 +135,7 @@ def _signal_all(files: Sequence[PidFile], number: signal.Signals, terminal: Term
 
 
 def _wait_until_gone(files: Sequence[PidFile], wait_s: float) -> list[PidFile]:
-    """Those that are still there after wait_s; the others' pid files are removed."""
+    """Returns the pid files of the processes that still run after wait_s, and removes the others."""
     left, deadline = list(files), time.monotonic() + wait_s
     while left:
         for file in list(left):
@@ -149,15 +156,15 @@ class _Child:
 
 
 def _spawn(file: PidFile, how: How, manager: _Manager | None, terminal: Terminal) -> _Child | None:
-    """None when it runs already, or cannot be started (which is said)."""
+    """Starts one process. Prints the reason and returns None if it is already running or cannot be started."""
     running = file.process()
     if running is not None:
         terminal.say(f"{file.server}: already running, pid {running.pid} ({file.conf})")
         return None
     errors = file.path.with_suffix(".err")
-    environ = {name: value for name, value in os.environ.items() if name not in _OF_A_MANAGER}
+    environ = {name: value for name, value in os.environ.items() if name not in _SERVICE_MANAGER_VARIABLES}
     if manager is not None:
-        environ[_OF_A_MANAGER[0]] = manager.address
+        environ[_SERVICE_MANAGER_VARIABLES[0]] = manager.address
     try:
         errors.parent.mkdir(parents=True, exist_ok=True)
         with open(os.devnull, "rb") as nothing, open(errors, "wb") as sink:
@@ -178,8 +185,12 @@ def _spawn(file: PidFile, how: How, manager: _Manager | None, terminal: Terminal
 
 
 @dataclass(frozen=True, slots=True)
-class _Begun:
-    """child: None when it ran already, or could not be started. manager: None when nobody waits."""
+class _PendingStart:
+    """A start in progress.
+
+    child: None if the process was already running or could not be started.
+    manager: None if the command does not wait.
+    """
 
     file: PidFile
     child: _Child | None
@@ -187,7 +198,7 @@ class _Begun:
 
 
 class _Manager:
-    """A service manager's socket for one start. It must not be asked again once wait() has returned."""
+    """A service manager's notification socket for one start. It must not be used again after wait() has returned."""
 
     def __init__(self) -> None:
         self._directory = tempfile.TemporaryDirectory(prefix="objstore-init-")
@@ -195,7 +206,7 @@ class _Manager:
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC)
         self._socket.bind(self.address)
         self._socket.settimeout(_POLL_S)
-        # A server that has become another user says READY too.
+        # A server that has switched to another user must still be able to send READY.
         os.chmod(self._directory.name, 0o711)
         os.chmod(self.address, 0o622)
 
@@ -204,7 +215,7 @@ class _Manager:
         self._directory.cleanup()
 
     def wait(self, child: _Child, terminal: Terminal) -> bool:
-        """Whether it said that it is ready."""
+        """Waits for READY=1 and returns whether it arrived in time."""
         file = child.file
         deadline = time.monotonic() + READY_WITHIN_S
         while time.monotonic() < deadline:
@@ -231,7 +242,7 @@ def _not_started(child: _Child, terminal: Terminal) -> bool:
 def _wait_for_end(child: _Child, terminal: Terminal) -> bool:
     try:
         code = child.process.wait()
-    except KeyboardInterrupt:  # It reached the process as well.
+    except KeyboardInterrupt:  # The child has received the interrupt too.
         child.process.terminate()
         code = child.process.wait()
     child.file.remove()
@@ -241,8 +252,8 @@ def _wait_for_end(child: _Child, terminal: Terminal) -> bool:
 
 
 @contextlib.contextmanager
-def _only_one(run_dir: Path) -> Iterator[None]:
-    """Two of these at once must not start the same server twice."""
+def _run_dir_lock(run_dir: Path) -> Iterator[None]:
+    """Locks the run directory, so that concurrent commands cannot start the same server twice."""
     try:
         run_dir.mkdir(parents=True, exist_ok=True)
         fd = os.open(run_dir, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)

@@ -1,11 +1,12 @@
-"""Which servers and daemons objstore-init is asked about, and the configurations of each (B5.1, B5.15). Reads names of
-files, nothing else.
+"""Resolution of objstore-init's arguments to servers, daemons and their configurations. Only file names are read.
 
-A server's configuration is the first of these that is there:
+A server's configuration is the first of these that exists:
+
     <swift dir>/object-server.conf            a file
     <swift dir>/object-server.conf.d          a directory of *.conf files, read as one
-    <swift dir>/object-server/1.conf, …       several, also N.conf.d: a process each
-Daemons have that of their server; an object-expirer.conf or container-reconciler.conf of their own goes before it.
+    <swift dir>/object-server/1.conf, …       several files or N.conf.d directories, with one process each
+
+A daemon uses its server's configuration. A separate object-expirer.conf or container-reconciler.conf takes precedence.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ class UnknownServer(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """One server or daemon. number: only its configuration of that name (object-server.1), "" for all of them."""
+    """One server or daemon. `number` selects one configuration, as in object-server.1; "" selects all of them."""
 
     server: str
     number: str = ""
@@ -43,10 +44,11 @@ def daemon_names() -> tuple[str, ...]:
 
 
 def wanted(words: Iterable[str]) -> tuple[list[Wanted], bool]:
-    """(what the words of a command line mean, whether each was named one by one).
+    """Returns the targets that the arguments select, and whether all of them were named explicitly.
 
-    A word is a group, a name (`object` is object-server), a name with the number of a configuration, or a pattern with
-    * and ?. Raises UnknownServer."""
+    An argument is a group, a name (`object` means object-server), a name with a configuration number, or a pattern with
+    * and ?. Raises UnknownServer.
+    """
     known = (*main_servers(), *daemon_names())
     groups = {"all": known, "main": main_servers(), "rest": daemon_names()}
     found: dict[Wanted, None] = {}
@@ -75,7 +77,10 @@ def _named(word: str, known: Sequence[str]) -> Wanted:
 
 
 def configurations(server: str, swift_dir: Path) -> list[tuple[str, Path]]:
-    """(number, file or directory) of a server's configurations; number is "" for the only one."""
+    """Returns (number, path) for each configuration of a server.
+
+    The number is "" if there is a single configuration.
+    """
     for name in _sources(server):
         for single in (swift_dir / f"{name}.conf", swift_dir / f"{name}.conf.d"):
             if single.exists():
@@ -98,7 +103,7 @@ def _sources(server: str) -> tuple[str, ...]:
 
 
 def pid_files(one: Wanted, swift_dir: Path, run_dir: Path, config_number: int | None = None) -> list[PidFile]:
-    """A process for each configuration. config_number: only the n-th of them, from 1."""
+    """Returns a pid file for each configuration. config_number selects only the n-th one, counting from 1."""
     found = [
         PidFile(run_dir / one.server / f"{number}.pid" if number else run_dir / f"{one.server}.pid", one.server, conf)
         for number, conf in configurations(one.server, swift_dir)

@@ -1,4 +1,4 @@
-"""objstore cp: files and directories into the cluster, out of it, or from one place in it to another."""
+"""objstore cp: copies files and directories into, out of or within the cluster."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ and large files continue with the missing segments or bytes.
 Exit codes: 0 everything was copied; 1 some files could not be copied (each is reported); 130 interrupted by Ctrl-C.
 """
 _ERRORS_SHOWN = 100
-_AT_ONCE = 8
-_AT_ONCE_MAX = 64
+_DEFAULT_JOBS = 8
+_JOBS_MAX = 64
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 
 
@@ -43,7 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "-j",
         "--jobs",
         type=_jobs,
-        default=_AT_ONCE,
+        default=_DEFAULT_JOBS,
         metavar="N",
         help="number of concurrent transfers (default: %(default)s)",
     )
@@ -79,7 +79,7 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
         for done in workers.run(jobs, lines.draw):
             report.add(done)
             if arguments.json:
-                terminal.say(json.dumps(_facts(done)))
+                terminal.say(json.dumps(_to_json(done)))
     except KeyboardInterrupt:
         lines.clear()
         terminal.complain(f"interrupted after {report.copied} files; run the same command again to resume")
@@ -93,7 +93,7 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
 
 
 class Report:
-    """Counts of what was copied, skipped and failed. Errors are kept for the end, a bounded number of them."""
+    """The counts of copied, skipped and failed files, and a bounded number of errors to print at the end."""
 
     def __init__(self) -> None:
         self.copied = self.skipped = self.left_out = self.failed = self.unverified = 0
@@ -142,7 +142,7 @@ class Report:
         return ", ".join(parts)
 
 
-def _facts(done: Done) -> dict[str, object]:
+def _to_json(done: Done) -> dict[str, object]:
     facts: dict[str, object] = {
         "source": done.source,
         "destination": done.destination,
@@ -155,8 +155,8 @@ def _facts(done: Done) -> dict[str, object]:
 
 
 def _jobs(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= _AT_ONCE_MAX):
-        raise argparse.ArgumentTypeError(f"{text!r}: expected 1 to {_AT_ONCE_MAX}")
+    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= _JOBS_MAX):
+        raise argparse.ArgumentTypeError(f"{text!r}: expected 1 to {_JOBS_MAX}")
     return int(text)
 
 

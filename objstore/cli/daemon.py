@@ -1,11 +1,12 @@
-"""What every daemon's command does: check its ini file, then run its pass once, or under a supervisor for good.
+"""The implementation of every daemon's command: it checks the ini file, then runs one pass or a supervised loop.
 
-A daemon whose settings want several workers gets as many processes, each with a share of the disks; the supervisor
-starts again what dies of them, and --once ends when all have ended.
+A daemon that is configured with several workers runs that many processes, each with a share of the drives. The
+supervisor restarts those that die, and --once returns when all have finished.
 
-Meant for a service manager: log on standard error (or log_file), READY=1, STOPPING=1, RELOADING=1 and WATCHDOG=1 to
-systemd. SIGHUP reads the file and swift.conf again: a new process takes over, and the old one ends. SIGTERM ends
-everything within two seconds: jobs under way are cut off after one, which every job can bear (daemon/pass_.py).
+The command is meant for a service manager. It logs to standard error (or log_file) and sends READY=1, STOPPING=1,
+RELOADING=1 and WATCHDOG=1 to systemd. SIGHUP rereads the file and swift.conf, and a new process replaces the old one.
+SIGTERM stops everything within two seconds. Running jobs are interrupted after one second, which every job must
+tolerate (daemon/pass_.py).
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ def run_daemon(
     stderr: TextIO | None,
     environ: Mapping[str, str] | None,
 ) -> int:
-    """The command objstore-<name>; returns the exit code."""
+    """Runs the command objstore-<name> and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     arguments = _parser(name).parse_args(list(sys.argv[1:] if argv is None else argv))
     scope = Scope(arguments.devices, arguments.partitions, arguments.policies)
@@ -116,7 +117,7 @@ def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Ter
     if len(workers) == 1:
         report = _pass(plan, scope, None)
     else:
-        report = _together(results_of([partial(_reported_pass, plan, scope, share) for share in workers]))
+        report = _merge_reports(results_of([partial(_reported_pass, plan, scope, share) for share in workers]))
     summary = " ".join(f"{key}={count}" for key, count in sorted(report.counts.items()))
     terminal.say(f"{name}: {report.job_count} jobs in {report.elapsed_s:.1f} s {summary}".rstrip())
     if not report.is_complete:
@@ -131,15 +132,18 @@ def _pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> PassRepo
 
 
 def _reported_pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> dict[str, Any]:
-    """One process of several: run its share of a pass; the report for the parent, as JSON values."""
+    """Runs one worker's share of a pass and returns the report for the parent process as JSON values."""
     try:
         return asdict(_pass(plan, scope, share))
     except CannotStart as error:
         return {_REFUSED: error.lines}
 
 
-def _together(results: Sequence[dict[str, Any] | None]) -> PassReport:
-    """One report of all processes; one that died has not done its part. Raises CannotStart when one could not start."""
+def _merge_reports(results: Sequence[dict[str, Any] | None]) -> PassReport:
+    """Merges the workers' reports.
+
+    A worker that died counts as a failure. Raises CannotStart if one could not start.
+    """
     for each in results:
         if each is not None and _REFUSED in each:
             raise CannotStart(each[_REFUSED])
@@ -175,7 +179,7 @@ def _supervise(name: str, read: Callable[[], DaemonPlan], scope: Scope) -> int:
 
 
 def _read(name: str, path: Path, is_verbose: bool) -> DaemonPlan:
-    """The daemon's section of the file, when the file and swift.conf can be used. Raises ConfigError."""
+    """Reads the daemon's section of the file. Raises ConfigError if the file or swift.conf cannot be used."""
     server = read_server(path, role_of(name), "-")
     load_cluster(server.swift_dir)
     if is_verbose:

@@ -1,7 +1,7 @@
-"""Daemons as processes: which there are, how their sections become Runners, and what a process of them does.
+"""The daemon processes: discovery of the daemons, construction of their Runners, and the process's main function.
 
-One process can run several: `objstore up` has one for all daemons of a node. What is there is told by the entry points
-of the group objstore.daemon; a name's first word says whose ini file has its section.
+One process can run several daemons; `objstore up` runs all daemons of a node in one. The entry points of the group
+objstore.daemon list the daemons. The first word of a daemon's name selects the ini file that contains its section.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _log = logging.getLogger("objstore.daemons")
 
 @dataclass(frozen=True, slots=True)
 class DaemonPlan:
-    """A daemon whose section was read and is right. server: the file it stands in."""
+    """A daemon with validated settings. `server` is the file that contains its section."""
 
     name: str
     settings: DaemonSettings
@@ -52,17 +52,20 @@ class DaemonPlan:
 
 
 def names() -> tuple[str, ...]:
-    """Every daemon there is."""
+    """Returns the names of all installed daemons."""
     return installed().names(DAEMON_GROUP)
 
 
 def role_of(name: str) -> str:
-    """object-updater → object-server."""
+    """Returns the role of the daemon's server, such as object-server for object-updater."""
     return f"{kind_of(name)}-server"
 
 
 def plans(servers: Iterable[ServerFile], wanted: Iterable[str] | None = None) -> list[DaemonPlan]:
-    """The daemons that go with some servers' files. wanted: names; None is all. Raises ConfigError."""
+    """Returns the daemons that the servers' files configure.
+
+    `wanted` selects names, or all if None. Raises ConfigError.
+    """
     found: list[DaemonPlan] = []
     problems: list[ConfigProblem] = []
     by_role = {server.role: server for server in servers}
@@ -81,7 +84,7 @@ def plans(servers: Iterable[ServerFile], wanted: Iterable[str] | None = None) ->
 
 
 def node_programs(servers: Sequence[ServerFile], log_directory: Path) -> list[Program]:
-    """One Program per node, with all of its daemons. Raises ConfigError."""
+    """Returns one Program per node, which runs all of that node's daemons. Raises ConfigError."""
     nodes: dict[str, list[ServerFile]] = {}
     for server in servers:
         if server.node != PROXY_NODE:
@@ -95,15 +98,18 @@ def node_programs(servers: Sequence[ServerFile], log_directory: Path) -> list[Pr
 
 
 def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
-    """Of the processes of a daemon that runs by its own command: as many as its settings want, at most one per disk.
-    [None] for a single process, which does everything. Raises ConfigError."""
+    """Returns a share for each worker process of a daemon that runs under its own command.
+
+    There are as many workers as the settings specify, but at most one per drive. The result is [None] for a single
+    process that does all the work. Raises ConfigError.
+    """
     section = _section_server_settings(plan)
     with storage_identity(replace(plan.server, settings=section), load_cluster(Path(section.swift_dir))):
         names = GuardedDevices(section.devices, section.mount_check).all_names
     try:
         count = min(plan.settings.worker_count, len(devices_of(scope, names())))
     except OSError:
-        count = 1  # It says what is wrong with them.
+        count = 1  # The daemon itself reports the problem with its drives.
     return [WorkerShare(index, count, names) for index in range(count)] if count > 1 else [None]
 
 
@@ -115,8 +121,10 @@ def serve(
     *,
     share: WorkerShare | None = None,
 ) -> None:
-    """Run in the child until the supervisor asks it to stop. share: of its daemon, where several processes do it.
-    Raises CannotStart."""
+    """Runs in the child process until the supervisor stops it. Raises CannotStart.
+
+    share: This process's part of the work, if the daemon has several workers.
+    """
     refused = give_way([priority_of(plan.settings) for plan in wanted])
     open_log(wanted[0].server, log_directory, worker.program.role)
     for problem in refused:
@@ -124,20 +132,20 @@ def serve(
     green.patch_sockets()
     runners = [runner(plan, share) for plan in wanted]
     tasks = [green.spawn(each.run_forever, scope) for each in runners]
-    pet = spawn_watchdog()
+    watchdog = spawn_watchdog()
     _log.info("running node=%s daemons=%s", worker.program.node, ",".join(plan.name for plan in wanted))
     worker.ready()
     worker.wait_for_stop()
     stops = [green.spawn(each.stop) for each in runners]
     for stop in stops:
         stop.join()
-    for task in (*tasks, *([pet] if pet else [])):
+    for task in (*tasks, *([watchdog] if watchdog else [])):
         task.kill()
     _log.info("stopped node=%s", worker.program.node)
 
 
 def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
-    """Build a daemon's pass and what runs it. Raises CannotStart: swift.conf or a ring cannot be used."""
+    """Builds a daemon's pass and its Runner. Raises CannotStart if swift.conf or a ring cannot be used."""
     section = _section_server_settings(plan)
     clock = SystemClock()
     DRIVES.configure(section.drive_timeout, plan.settings.recon_directory)
@@ -169,7 +177,7 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
 
 
 def _schedule(settings: DaemonSettings, workers: int) -> Schedule:
-    """The schedule of one process of several: together they go no faster than one would."""
+    """Returns the schedule of one worker. The limits are divided, so that all workers together stay within them."""
     rate = replace(settings.rate, per_second=settings.rate.per_second / workers)
     return Schedule(
         settings.interval,
@@ -181,7 +189,7 @@ def _schedule(settings: DaemonSettings, workers: int) -> Schedule:
 
 
 def _section_server_settings(plan: DaemonPlan) -> ServerSettings:
-    """[DEFAULT] as this daemon sees it: its own section may say otherwise (devices, mount_check, swift_dir)."""
+    """Returns [DEFAULT] with the overrides in the daemon's own section, such as devices, mount_check and swift_dir."""
     pairs = plan.server.ini.own_pairs(plan.name)
     settings, _ = ServerSettings.from_pairs({key: pairs[key] for key in pairs if key in ServerSettings.keys()})
     return settings

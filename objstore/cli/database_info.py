@@ -1,7 +1,7 @@
-"""What objstore-account-info and -container-info do: tell what a database file says, and where it belongs (B5.8).
+"""The implementation of objstore-account-info and objstore-container-info, which describe a database file.
 
-Reads the file alone, changes nothing (db/snapshot.py); with swift.conf and the ring at hand also whether the file lies
-where it should, and where its replicas are.
+The commands read only the file and change nothing (db/snapshot.py). If swift.conf and the ring are available, they also
+check that the file is in the right place and show where its replicas belong.
 """
 
 from __future__ import annotations
@@ -55,7 +55,10 @@ _POINTS = {f"x_container_sync_point{n}": f"X-Container-Sync-Point {n}" for n in 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A database file. placed: where it belongs; None without swift.conf and ring. is_deleted: nothing alive in it."""
+    """The result of inspecting a database file.
+
+    `placed` is its ring location, or None without swift.conf and the ring.
+    """
 
     path: Path
     snapshot: Snapshot
@@ -73,7 +76,7 @@ class Found:
 
     @property
     def state(self) -> str:
-        """The state of a container: unsharded, sharding, sharded or collapsed."""
+        """The sharding state of a container: unsharded, sharding, sharded or collapsed."""
         epoch, own = epoch_of(str(self.path)), "/".join(self.snapshot.names)
         if epoch is not None:
             return "sharded" if any(row["name"] != own for row in self.live_ranges) else "collapsed"
@@ -86,7 +89,7 @@ class Found:
 
 
 def info_main(kind: str) -> Main:
-    """The command objstore-<kind>-info. kind: account or container."""
+    """Returns main() for objstore-<kind>-info, where kind is "account" or "container"."""
 
     def parser() -> argparse.ArgumentParser:
         found = tool_parser(
@@ -132,7 +135,7 @@ def _run(kind: str, arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(f"{path}: {error.strerror}") from None
     if snapshot.kind != kind:
         raise CommandError(f"{path}: this is a database of type {snapshot.kind}; see: objstore-{snapshot.kind}-info")
-    found = _placed(path, snapshot, None if arguments.stat_only else arguments.swift_dir, arguments.stat_only)
+    found = _locate(path, snapshot, None if arguments.stat_only else arguments.swift_dir, arguments.stat_only)
     if arguments.json:
         terminal.say(json.dumps(_as_json(found, arguments.drop_prefixes), indent=2))
     else:
@@ -142,8 +145,8 @@ def _run(kind: str, arguments: argparse.Namespace, terminal: Terminal) -> int:
     return FAILED if found.problems else OK
 
 
-def _placed(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only: bool) -> Found:
-    """With what the ring says. A swift_dir that was named must be usable; /etc/swift need not be there."""
+def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only: bool) -> Found:
+    """Adds the ring location to a snapshot. An explicit swift_dir must be usable, but /etc/swift may be missing."""
     if is_stat_only or (swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists()):
         return Found(path, snapshot, None, None, ())
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
@@ -164,22 +167,22 @@ def _placed(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only
 
 
 def _metadata(snapshot: Snapshot, drops_prefixes: bool) -> dict[str, dict[str, str]]:
-    """The metadata that is set, by kind; the names as stored, or without their prefixes."""
+    """Returns the non-empty metadata grouped by kind, optionally without the prefixes of the names."""
     title = snapshot.kind.title()
     kinds = {"System Metadata": f"X-{title}-Sysmeta-", "User Metadata": f"X-{title}-Meta-"}
-    sorted_out: dict[str, dict[str, str]] = {**{kind: {} for kind in kinds}, "Other Metadata": {}}
+    grouped: dict[str, dict[str, str]] = {**{kind: {} for kind in kinds}, "Other Metadata": {}}
     for name, (value, _) in sorted(snapshot.metadata.items()):
         if value != "":
             kind, prefix = next(
                 (item for item in kinds.items() if name.lower().startswith(item[1].lower())), ("Other Metadata", "")
             )
-            sorted_out[kind][name[len(prefix) :] if drops_prefixes else name] = value
-    return sorted_out
+            grouped[kind][name[len(prefix) :] if drops_prefixes else name] = value
+    return grouped
 
 
 def _as_json(found: Found, drops_prefixes: bool) -> dict[str, object]:
     snapshot = found.snapshot
-    said: dict[str, object] = {
+    output: dict[str, object] = {
         "path": str(found.path),
         "kind": snapshot.kind,
         "is_deleted": found.is_deleted,
@@ -194,10 +197,10 @@ def _as_json(found: Found, drops_prefixes: bool) -> dict[str, object]:
         "problems": list(found.problems),
     }  # fmt: skip
     if snapshot.kind == "container":
-        said |= {"db_state": found.state, "shard_ranges": [dict(row) for row in snapshot.shard_ranges]}
+        output |= {"db_state": found.state, "shard_ranges": [dict(row) for row in snapshot.shard_ranges]}
     if found.placed is not None:
-        said["ring"] = get_nodes.as_json(found.placed)
-    return said
+        output["ring"] = get_nodes.as_json(found.placed)
+    return output
 
 
 def _lines(found: Found, arguments: argparse.Namespace) -> list[str]:
@@ -238,8 +241,8 @@ def _policy(index: object, policies: Policies | None) -> str:
 
 
 def _sync_lines(direction: str, rows: tuple[Row, ...]) -> list[str]:
-    said = [f"  {_text(row['remote_id'])}: {row['sync_point']} ({_time(row.get('updated_at'))})" for row in rows]
-    return [f"{direction} Sync Points:", *(said or ["  none"])]
+    output = [f"  {_text(row['remote_id'])}: {row['sync_point']} ({_time(row.get('updated_at'))})" for row in rows]
+    return [f"{direction} Sync Points:", *(output or ["  none"])]
 
 
 def _shard_lines(found: Found, is_verbose: bool) -> Iterator[str]:
@@ -277,5 +280,5 @@ def _time(value: object) -> str:
 
 
 def _text(value: object) -> str:
-    """Whatever the file holds, on one line of a terminal."""
+    """Returns a value from the file as one printable line."""
     return "".join(each if each.isprintable() else "?" for each in str(value))

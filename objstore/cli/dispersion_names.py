@@ -1,8 +1,8 @@
-"""The names of samples for the dispersion tools: which fall on partitions that no other does. Pure.
+"""Names for the dispersion samples, chosen so that each sample is in a different partition. This module does no I/O.
 
-Samples are containers dispersion_0, dispersion_1, …, and objects of the same kind in one container per policy. Numbers
-count up from where the caller says; names whose partition has a sample already are passed over. So a second populate
-makes the same names, and nothing new.
+The samples are the containers dispersion_0, dispersion_1 and so on, and objects with such names in one container per
+policy. The numbers count up from a given start, and a name is skipped if its partition already has a sample. A second
+populate run therefore produces the same names and creates nothing new.
 """
 
 from __future__ import annotations
@@ -14,19 +14,21 @@ from objstore.core.policy import Policies, Policy
 
 PREFIX = "dispersion_"
 OBJECTS = "dispersion_objects"
-"""The container of objects of the default policy; others have the policy's name behind it."""
+"""The container for objects of the default policy. For other policies, the policy's name is appended."""
 
 
 def wanted_count(partition_count: int, coverage_percent: float) -> int:
-    """How many partitions get a sample: at least one, unless none are wanted."""
+    """Returns the number of partitions to sample, which is at least one unless the coverage is zero."""
     return max(1, int(partition_count * coverage_percent / 100)) if coverage_percent else 0
 
 
 def sample_names(
     partition_of: Callable[[str], int], wanted: int, start: int = 0, taken: Collection[int] = ()
 ) -> Iterator[str]:
-    """`wanted` names on different partitions, none of them in `taken`. start: the first number. Tries many: all
-    partitions of a ring take about their number times its logarithm."""
+    """Yields `wanted` names in distinct partitions that are not in `taken`, starting at the number `start`.
+
+    Covering all n partitions of a ring takes about n log n attempts.
+    """
     covered = set(taken)
     for number in count(start):
         if wanted <= 0:

@@ -1,6 +1,6 @@
-"""objstore-dispersion-populate: containers and objects on a sample of all partitions, for the report to find (B5.7).
+"""objstore-dispersion-populate: creates containers and objects in a sample of the partitions, for the report.
 
-Nothing that is there is changed: a name that exists is put again with the same empty or short body.
+The command is idempotent. An existing sample is written again with the same empty or short body.
 """
 
 from __future__ import annotations
@@ -55,28 +55,28 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _populate(setup: Setup, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """Make all samples; how many could not be made. Raises ClientError."""
+    """Creates all samples and returns the number of failures. Raises ClientError."""
     account, failures = setup.account.name, 0
     if setup.containers:
-        place = _Place(setup, setup.ring("container"), (account,))
-        there = [row.name for row in setup.account.containers(PREFIX) if is_container_sample(row.name)]
-        names = _names(setup, place, there, arguments, arguments.container_suffix_start)
+        place = _PartitionOf(setup, setup.ring("container"), (account,))
+        existing = [row.name for row in setup.account.containers(PREFIX) if is_container_sample(row.name)]
+        names = _names(setup, place, existing, arguments, arguments.container_suffix_start)
         failures += _put("containers", [(f"/{name}", b"") for name in names], setup, terminal)
     for policy in setup.policies if setup.objects else ():
         if len(setup.policies) > 1:
             terminal.say(f"Using storage policy: {policy.name}")
         container = object_container(policy, setup.cluster.policies)
         setup.account.put(f"/{container}", headers={"X-Storage-Policy": policy.name})
-        place = _Place(setup, setup.ring(policy.ring_name), (account, container))
-        there = [row.name for row in setup.account.objects(container, PREFIX, is_unseen_empty=True)]
-        names = _names(setup, place, there, arguments, arguments.object_suffix_start)
+        place = _PartitionOf(setup, setup.ring(policy.ring_name), (account, container))
+        existing = [row.name for row in setup.account.objects(container, PREFIX, is_unseen_empty=True)]
+        names = _names(setup, place, existing, arguments, arguments.object_suffix_start)
         failures += _put("objects", [(f"/{container}/{name}", name.encode()) for name in names], setup, terminal)
     return failures
 
 
 @dataclass(frozen=True, slots=True)
-class _Place:
-    """Where a name falls. above: the account, or account and container."""
+class _PartitionOf:
+    """A function from a sample's name to its partition. `above` is the account, or the account and the container."""
 
     setup: Setup
     ring: Ring
@@ -87,17 +87,19 @@ class _Place:
         return self.ring.partition(self.setup.cluster.secrets.digest(*names))
 
 
-def _names(setup: Setup, place: _Place, there: Sequence[str], arguments: argparse.Namespace, start: int) -> list[str]:
-    """there: samples that exist."""
+def _names(
+    setup: Setup, place: _PartitionOf, existing: Sequence[str], arguments: argparse.Namespace, start: int
+) -> list[str]:
+    """Returns the names of the samples to create, given the existing ones."""
     wanted = wanted_count(place.ring.partition_count, setup.settings.dispersion_coverage)
     if not arguments.no_overlap:
         return list(sample_names(place, wanted, start))
-    taken = {place(name) for name in there}
+    taken = {place(name) for name in existing}
     return list(sample_names(place, wanted - len(taken), start, taken))
 
 
 def _put(what: str, items: Sequence[tuple[str, bytes]], setup: Setup, terminal: Terminal) -> int:
-    """PUT all items; how many of them failed."""
+    """Sends a PUT for each item and returns the number of failures."""
     began, done, failures, reported_s = time.monotonic(), 0, 0, 0.0
     before = setup.account.session.retried
     with ThreadPoolExecutor(setup.settings.concurrency) as pool:

@@ -1,7 +1,8 @@
-"""objstore-dispersion-report: how many of the samples' copies are where the rings say (B5.7).
+"""objstore-dispersion-report: reports how many replicas of the samples are where the rings place them.
 
-The samples' names come from the cluster's own listings; then every primary of each is asked, and nobody else: a copy
-on a handoff is not where it belongs. What populate made is not changed. The JSON has the fields of Swift's report.
+The command takes the samples' names from the cluster's listings and queries the primaries of each. It does not query
+handoffs, because a replica on a handoff is not in its place. It changes nothing. The JSON output has the same fields as
+Swift's report.
 """
 
 from __future__ import annotations
@@ -40,8 +41,12 @@ _WORDS = ("zero", "one", "two", "three", "four", "five", "six", "seven", "eight"
 
 @dataclass(slots=True)
 class Dispersion:
-    """Of one ring. missing: partition → copies of it that were not found. overlapping: samples that share a partition
-    with another; they are not counted again. errors: for --debug."""
+    """The result for one ring.
+
+    overlapping: Samples that share a partition with another sample. They are not counted twice.
+    missing: The number of missing replicas, by partition.
+    errors: Messages for --debug.
+    """
 
     kind: str
     ring: Ring
@@ -68,7 +73,7 @@ class Dispersion:
         return self.samples > 0 and not self.missing
 
     def by_missing(self) -> list[tuple[str, int]]:
-        """(one, two, … or all, partitions that lack so many), the most lacking last."""
+        """Returns (number of missing replicas as a word or "all", number of partitions), with the worst case last."""
         counts: Counter[int] = Counter()
         lost = 0
         for partition, lacking in self.missing.items():
@@ -112,7 +117,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _reports(setup: Setup) -> Iterator[Dispersion]:
-    """Raises ClientError."""
+    """Yields a report for the container ring and for each selected object ring. Raises ClientError."""
     account = setup.account.name
     if setup.containers:
         names = [row.name for row in setup.account.containers(PREFIX) if is_container_sample(row.name)]
@@ -126,7 +131,7 @@ def _reports(setup: Setup) -> Iterator[Dispersion]:
 
 
 def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: Ring, policy_index: int) -> Dispersion:
-    """Ask every primary of every sample."""
+    """Queries every primary of every sample."""
     result = Dispersion(kind, ring)
     with calling_as(identity_of(setup.cluster)):
         client = tool_client("dispersion-report", ANSWER_TIMEOUT_S)
@@ -144,7 +149,7 @@ def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: 
 
     def run() -> None:
         while work:
-            _look(result, survey, *work.popleft(), policy_index)
+            _check_sample(result, survey, *work.popleft(), policy_index)
 
     for task in [green.spawn(run) for _ in range(min(setup.settings.concurrency, len(work)))]:
         task.join()
@@ -152,7 +157,9 @@ def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: 
     return result
 
 
-def _look(result: Dispersion, survey: Survey, partition: int, names: tuple[str, ...], policy_index: int) -> None:
+def _check_sample(
+    result: Dispersion, survey: Survey, partition: int, names: tuple[str, ...], policy_index: int
+) -> None:
     replies = survey.ask(names, "HEAD", policy_index=policy_index)
     found = sum(reply.is_success for reply in replies)
     result.copies_found += found
@@ -161,12 +168,12 @@ def _look(result: Dispersion, survey: Survey, partition: int, names: tuple[str, 
         result.missing[partition] = len(replies) - found
     for reply in replies:
         if not reply.is_success:
-            said = f"returned a {reply.status}" if reply.status else reply.problem
-            result.errors.append(f"{where(reply.node)} {said}")
+            output = f"returned a {reply.status}" if reply.status else reply.problem
+            result.errors.append(f"{where(reply.node)} {output}")
 
 
 def as_json(found: Dispersion, with_partitions: bool) -> dict[str, object]:
-    said: dict[str, object] = {
+    output: dict[str, object] = {
         "retries": found.retries,
         "overlapping": found.overlapping,
         "missing_one": 0,
@@ -178,26 +185,26 @@ def as_json(found: Dispersion, with_partitions: bool) -> dict[str, object]:
         "pct_found": found.pct_found,
     }
     if with_partitions:
-        said["partitions"] = sorted(found.missing)
-    return said
+        output["partitions"] = sorted(found.missing)
+    return output
 
 
 def lines(found: Dispersion, with_partitions: bool) -> Sequence[str]:
     noun = found.kind.partition(":")[0]
-    said = [] if noun == found.kind else [f"Using storage policy: {found.kind.partition(':')[2]}"]
-    said.append(
+    output = [] if noun == found.kind else [f"Using storage policy: {found.kind.partition(':')[2]}"]
+    output.append(
         f"Queried {found.samples} {noun}s for dispersion reporting, {found.elapsed_s:.0f}s, {found.retries} retries"
     )
     if found.overlapping:
-        said.append(f"There were {found.overlapping} overlapping partitions")
+        output.append(f"There were {found.overlapping} overlapping partitions")
     for word, count in found.by_missing():
         copies = "all copies" if word == "all" else "one copy" if word == "one" else f"{word} copies"
-        said.append(f"{'!!! ' if word == 'all' else ''}There were {count} partitions missing {copies}.")
-    said.append(f"{found.pct_found:.2f}% of {noun} copies found ({found.copies_found} of {found.copies_expected})")
-    said.append(f"Sample represents {found.pct_sampled:.2f}% of the {noun} partition space")
+        output.append(f"{'!!! ' if word == 'all' else ''}There were {count} partitions missing {copies}.")
+    output.append(f"{found.pct_found:.2f}% of {noun} copies found ({found.copies_found} of {found.copies_expected})")
+    output.append(f"Sample represents {found.pct_sampled:.2f}% of the {noun} partition space")
     if with_partitions and found.missing:
-        said.append(f"Missing {noun} partitions: {' '.join(map(str, sorted(found.missing)))}")
-    return said
+        output.append(f"Missing {noun} partitions: {' '.join(map(str, sorted(found.missing)))}")
+    return output
 
 
 def _word(number: int) -> str:

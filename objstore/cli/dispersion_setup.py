@@ -1,4 +1,4 @@
-"""What both dispersion tools begin with: their options, dispersion.conf, the cluster, a client, the policies meant."""
+"""The setup that both dispersion tools share: options, dispersion.conf, the cluster, a client and the policies."""
 
 from __future__ import annotations
 
@@ -22,7 +22,11 @@ DEFAULT_CONF = Path("/etc/swift/dispersion.conf")
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """policies: whose object rings are meant; containers, objects: what is asked about."""
+    """The configuration of a dispersion run.
+
+    policies: The policies whose object rings are sampled.
+    containers, objects: Whether each kind of sample is included.
+    """
 
     settings: DispersionSettings
     cluster: Cluster
@@ -32,7 +36,7 @@ class Setup:
     objects: bool
 
     def ring(self, name: str) -> Ring:
-        """Raises CommandError."""
+        """Loads a ring by name. Raises CommandError."""
         try:
             return load(self.cluster.swift_dir / f"{name}.ring.gz")
         except RingFileError as error:
@@ -53,7 +57,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_deprecated: bool) -> Setup:
-    """containers, objects: the settings that turn each off. Raises ConfigError, CommandError."""
+    """Loads the configuration. Raises ConfigError or CommandError.
+
+    containers, objects: The names of the settings that enable each kind of sample.
+    """
     settings = load_dispersion(arguments.conf)
     cluster = load_cluster(Path(settings.swift_dir))
     login = PasswordV1(settings.auth_url, settings.auth_user, settings.auth_key)
@@ -69,7 +76,7 @@ def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_d
 
 
 def _policies(cluster: Cluster, name: str | None, with_deprecated: bool) -> tuple[Policy, ...]:
-    """The one of a name, or all, the default first."""
+    """Returns the named policy, or all policies with the default first."""
     policies = cluster.policies
     if name is not None:
         policy = policies.by_name(name)

@@ -1,4 +1,4 @@
-"""objstore doctor DIR: what is wrong with this machine or its configuration, and the one line that mends it."""
+"""objstore doctor DIR: finds problems with a node or its configuration, and suggests a one-line fix for each."""
 
 from __future__ import annotations
 
@@ -57,8 +57,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         rsync = admitted_to_rsync(directory)
     if arguments.json:
         found = [dataclasses.asdict(each) for each in findings]
-        said = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
-        terminal.say(json.dumps(said, indent=2))
+        report = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
+        terminal.say(json.dumps(report, indent=2))
     else:
         if allowed:
             terminal.say(f"storage servers admit: {' '.join(allowed)}, and this node")
@@ -73,7 +73,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def of_directory(directory: ClusterDirectory) -> tuple[list[Finding], list[str], str]:
-    """Of the cluster in a directory: (what is wrong, whom its storage servers admit, about the clock)."""
+    """Checks a cluster directory and returns (findings, addresses that the storage servers admit, clock
+    description)."""
     try:
         control.ask(directory.run, {"do": "status"})
         is_running = True
@@ -81,15 +82,15 @@ def of_directory(directory: ClusterDirectory) -> tuple[list[Finding], list[str],
         is_running = False
     servers, problems, _ = checked(directory)
     findings = [
-        *(_of_configuration(problems)),
+        *(_configuration_findings(problems)),
         *of_modes([directory.swift_conf, directory.proxy_conf, *(directory.etc / name for name in SECRET_FILES)]),
-        *_of_servers(servers, is_running),
+        *_check_servers(servers, is_running),
     ]
     return findings, admitted(servers), shown_clock(servers)
 
 
 def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
-    """As of_directory, of the servers whose files lie in one directory, as on a node of its own."""
+    """Checks the servers that one directory such as /etc/swift configures. The result is as for examine_directory()."""
     if not conf.is_dir():
         raise CommandError(f"{conf}: expected a directory with swift.conf and the servers' files")
     servers: list[ServerFile] = []
@@ -111,11 +112,11 @@ def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
     except ConfigError as error:
         problems += map(str, error.problems)
     modes = of_modes([conf / "swift.conf", conf / "proxy-server.conf"])
-    findings = [*_of_configuration(problems), *modes, *_of_servers(servers, None)]
+    findings = [*_configuration_findings(problems), *modes, *_check_servers(servers, None)]
     return findings, admitted(servers), shown_clock(servers)
 
 
-def _of_servers(servers: list[ServerFile], is_running: bool | None) -> list[Finding]:
+def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[Finding]:
     return [
         *of_clock(),
         *of_other_clocks(servers),
@@ -128,6 +129,6 @@ def _of_servers(servers: list[ServerFile], is_running: bool | None) -> list[Find
     ]
 
 
-def _of_configuration(problems: Iterable[str]) -> list[Finding]:
-    """One line each already says what was expected where."""
+def _configuration_findings(problems: Iterable[str]) -> list[Finding]:
+    """Converts configuration problems to findings. Each line already states what was expected and where."""
     return [Finding("configuration", line, "correct the file, then run: objstore config check") for line in problems]

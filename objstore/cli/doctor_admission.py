@@ -1,4 +1,4 @@
-"""What `objstore doctor` says about who may connect to storage servers (cluster/peer_gate.py) and to rsync."""
+"""The doctor's checks of which hosts may connect to the storage servers (cluster/peer_gate.py) and to rsync."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from objstore.runtime.listen import shown
 
 
 def of_admission(servers: Sequence[ServerFile]) -> Iterator[Finding]:
-    """One finding when storage servers that other machines can reach admit everybody."""
+    """Yields one finding if storage servers that are reachable from other hosts admit every address."""
     open_ones = [
         server
         for server in servers
@@ -31,7 +31,10 @@ def of_admission(servers: Sequence[ServerFile]) -> Iterator[Finding]:
 
 
 def admitted(servers: Sequence[ServerFile]) -> list[str]:
-    """Addresses and networks that any storage server here admits; "all" where one admits everybody."""
+    """Returns the addresses and networks that any local storage server admits.
+
+    "all" stands for an unrestricted server.
+    """
     found: dict[str, None] = {}
     for server in servers:
         if server.node != PROXY_NODE:
@@ -41,7 +44,7 @@ def admitted(servers: Sequence[ServerFile]) -> list[str]:
 
 
 def admitted_to_rsync(directory: ClusterDirectory) -> list[str]:
-    """Addresses and networks that the rsync daemon of a directory admits; nobody where none is configured."""
+    """Returns the addresses and networks that the directory's rsync daemon admits, or [] if none is configured."""
     try:
         return rsyncd.allowed((directory.etc / rsyncd.FILE_NAME).read_text(encoding="utf-8", errors="replace"))
     except OSError:

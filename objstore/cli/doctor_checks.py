@@ -1,4 +1,4 @@
-"""What `objstore doctor` looks at besides disks: clock, limits, rsync, file modes, rings, ports."""
+"""The doctor's checks of the clock, resource limits, rsync, file modes, rings and ports."""
 
 from __future__ import annotations
 
@@ -17,17 +17,25 @@ from objstore.cluster.servers import PROXY_NODE, ServerFile
 from objstore.runtime.listen import is_free, shown
 
 FILES_MIN = 16_384
-"""Connections that one worker may hold (max_clients); a server raises its soft limit to the hard one by itself."""
+"""The number of connections that one worker may hold (max_clients).
+
+A server raises its own soft limit to the hard limit.
+"""
 CLOCK_WATCHED_S = 0.1
 CLOCK_STEP_MAX_S = 0.5
 EPOCH_MIN_S = 1_735_689_600
-"""1 January 2025: a clock before it has lost its battery."""
+"""1 January 2025. A clock that shows an earlier time has lost its battery."""
 CONNECT_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """what: a word for scripts. text: what is wrong, where. fix: one line that mends it."""
+    """A problem that the doctor found.
+
+    what: A keyword for scripts.
+    text: The problem and its location.
+    fix: A one-line remedy.
+    """
 
     what: str
     text: str
@@ -39,7 +47,10 @@ def of_clock(
     monotonic: Callable[[], float] = time.monotonic,
     pause: Callable[[float], None] = time.sleep,
 ) -> Iterator[Finding]:
-    """Against nothing remote: whether the clock can be right, and whether it steps while it is watched."""
+    """Checks that the local clock is plausible and does not step during a short interval.
+
+    No other host is contacted.
+    """
     fix = "synchronize it with chrony or systemd-timesyncd"
     wall_s, monotonic_s = wall(), monotonic()
     if wall_s < EPOCH_MIN_S:
@@ -68,14 +79,16 @@ def of_rsync(servers: Sequence[ServerFile], which: Callable[[str], str | None] =
 
 
 def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
-    """Files with secrets in them: nobody but owner and group may read them, nobody but the owner write. A directory of
-    such files is looked through."""
+    """Checks that only the owner can write files with secrets, and that only the owner and the group can read them.
+
+    For a directory, the *.conf files in it are checked.
+    """
     for path in files:
         for file in sorted(path.glob("*.conf")) if path.is_dir() else [path]:
             try:
                 mode = stat.S_IMODE(file.stat().st_mode)
             except OSError:
-                continue  # Said by whoever reads it.
+                continue  # The code that reads the file reports this error.
             if mode & 0o027:
                 yield Finding(
                     "secrets", f"{file} contains secrets but has mode {mode:04o}", f"chmod {mode & 0o750:o} {file}"
@@ -83,7 +96,7 @@ def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
 
 
 def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
-    """Ring files of the directories that the servers here use are the same."""
+    """Checks that all local servers use identical ring files."""
     found: dict[str, dict[Path, str]] = {}
     directories = sorted({server.swift_dir.resolve() for server in servers})
     names = {path.name for directory in directories for path in directory.glob("*.ring.gz")}
@@ -103,14 +116,17 @@ def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
 
 
 def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator[Finding]:
-    """Running: something answers at every address. Not running: every address is free. None: not known, only that the
-    address is one of this machine's or answers."""
+    """Checks the servers' addresses.
+
+    If the cluster is running, every address must accept connections. If it is stopped, every address must be free. If
+    that is unknown (None), each address must be one or the other.
+    """
     for server in servers:
-        is_answered = _answers(server.address)
-        if is_running and not is_answered:
+        is_listening = _accepts_connections(server.address)
+        if is_running and not is_listening:
             yield Finding(
                 "ports",
-                f"{server.role}{_of(server)} does not respond at {shown(server.address)}",
+                f"{server.role}{_node_suffix(server)} does not respond at {shown(server.address)}",
                 "objstore status DIR",
             )
         elif is_running is False and not is_free(server.address):
@@ -119,7 +135,7 @@ def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator
                 f"{server.origin}: {shown(server.address)} is in use, or is not an address of this node",
                 f"find the process with: ss -ltnp 'sport = :{server.address[1]}'",
             )
-        elif is_running is None and not is_answered and not is_free(server.address):
+        elif is_running is None and not is_listening and not is_free(server.address):
             yield Finding(
                 "ports",
                 f"{server.origin}: {shown(server.address)} cannot be listened on",
@@ -127,11 +143,11 @@ def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator
             )
 
 
-def _of(server: ServerFile) -> str:
+def _node_suffix(server: ServerFile) -> str:
     return "" if server.node == PROXY_NODE else f" of {server.node}"
 
 
-def _answers(address: tuple[str, int]) -> bool:
+def _accepts_connections(address: tuple[str, int]) -> bool:
     host, port = address
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
     try:

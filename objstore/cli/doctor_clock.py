@@ -1,5 +1,8 @@
-"""What `objstore doctor` says about clocks. S3 clients need them to be right: a request that was signed 15 minutes
-before or after the server's time is refused. Only this machine and the cluster's own servers are asked."""
+"""The doctor's checks of clocks.
+
+S3 clients depend on correct clocks, because by default a request is refused if it was signed more than 15 minutes
+before or after the server's time. Only this node and the cluster's own servers are queried.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +18,26 @@ from objstore.config.errors import ConfigError
 from objstore.ring.fileformat import RingFileError
 from objstore.runtime.clock_sync import is_synchronized
 
-_ASK_S = 2.0
+_QUERY_TIMEOUT_S = 2.0
 _JITTER_S = 1.0
 _TIME = Question("/recon/time")
-_KEPT = {True: "synchronized by NTP", False: "not synchronized (install chrony)", None: "synchronization state unknown"}
+_SYNC_STATES = {
+    True: "synchronized by NTP",
+    False: "not synchronized (install chrony)",
+    None: "synchronization state unknown",
+}
 
 
 def shown(servers: Sequence[ServerFile], now: Callable[[], float] = time.time) -> str:
-    """The time here, to compare with a client's."""
+    """Returns a description of the local time, for comparison with a client's clock."""
     text = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(now()))
     skew_s = _skew_s(servers)
     refusal = f"; S3 clients whose clocks are {skew_s} s off are refused (RequestTimeTooSkewed)" if skew_s else ""
-    return f"the clock shows {text}, {_KEPT[is_synchronized()]}{refusal}"
+    return f"the clock shows {text}, {_SYNC_STATES[is_synchronized()]}{refusal}"
 
 
 def _skew_s(servers: Sequence[ServerFile]) -> int:
-    """0: no proxy here serves S3."""
+    """Returns the clock skew that the S3 API allows, or 0 if no local proxy serves S3."""
     for server in servers:
         if server.node == PROXY_NODE:
             try:
@@ -44,16 +51,16 @@ def _skew_s(servers: Sequence[ServerFile]) -> int:
 def of_other_clocks(
     servers: Sequence[ServerFile], ask: Callable[[Sequence[Host], Sequence[Question], float], Answers] = ask_all
 ) -> Iterator[Finding]:
-    """Storage servers of other machines whose clocks are not this one's. Who does not answer is another command's."""
+    """Reports remote storage servers whose clocks differ from the local one. Unresponsive servers are ignored here."""
     own = {server.address for server in servers}
     rings = {path for server in servers for path in server.swift_dir.glob("*.ring.gz")}
     try:
         others = [host for host in hosts(sorted(rings)) if (host.ip, host.port) not in own]
     except RingFileError:
         return
-    answers = {host.ip: found[_TIME] for host, found in ask(others, [_TIME], _ASK_S).items()}
-    for ip, answer in answers.items():
-        seconds = ahead_s(answer, _JITTER_S)
+    responses = {host.ip: found[_TIME] for host, found in ask(others, [_TIME], _QUERY_TIMEOUT_S).items()}
+    for ip, response in responses.items():
+        seconds = ahead_s(response, _JITTER_S)
         if not seconds:
             continue
         side = "ahead of" if seconds > 0 else "behind"

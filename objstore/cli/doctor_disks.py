@@ -1,5 +1,7 @@
-"""What `objstore doctor` tries on every disk: writing, extended attributes, fsync, space; and by the timestamps of what
-lies there, whether the clock was once ahead."""
+"""The doctor's checks of each drive: writing, extended attributes, fsync and free space.
+
+The timestamps of stored objects also show whether the clock was ahead at some time.
+"""
 
 from __future__ import annotations
 
@@ -19,17 +21,17 @@ from objstore.runtime.at_once import within
 from objstore.runtime.fs import Fs
 
 DEADLINE_S = 15.0
-"""For all disks together: a healthy one needs milliseconds."""
+"""The deadline for all drives together. A healthy drive needs milliseconds."""
 SYNC_MAX_S = 3.0
 FREE_MIN = 0.10
 AHEAD_MAX_S = 60.0
 FILES_LOOKED_AT = 2000
-"""Of a disk, for timestamps in the future."""
-_KEPT_NAMES = (".data", ".meta", ".ts")
+"""The number of files per drive that are checked for timestamps in the future."""
+_OBJECT_SUFFIXES = (".data", ".meta", ".ts")
 
 
 def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> Iterator[Finding]:
-    """Every drive of every storage server. Other folders beside the drives are left alone."""
+    """Checks every drive of every storage server. Other folders next to the drives are ignored."""
     by_path: dict[Path, list[ServerFile]] = {}
     by_root: dict[Path, list[ServerFile]] = {}
     for server in servers:
@@ -46,19 +48,19 @@ def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> I
             yield Finding("disks", f"{root}: no drive is mounted there", f"mount one at {root}/NAME")
         for path, server in drives:
             by_path.setdefault(path, []).append(server)
-    asked = {path: partial(_listed, path, users) for path, users in sorted(by_path.items())}
-    answers = within(asked, deadline_s)
-    for path in asked:
-        if path in answers:
-            yield from answers[path]
+    checks = {path: partial(_check_if_own, path, users) for path, users in sorted(by_path.items())}
+    results = within(checks, deadline_s)
+    for path in checks:
+        if path in results:
+            yield from results[path]
         else:
             yield Finding(
                 "disks", f"{path}: does not respond within {deadline_s:g} s", "check dmesg and replace the drive"
             )
 
 
-def _listed(path: Path, servers: Sequence[ServerFile]) -> list[Finding]:
-    """A drive that belongs elsewhere is reported, and nothing is written to it."""
+def _check_if_own(path: Path, servers: Sequence[ServerFile]) -> list[Finding]:
+    """Checks one drive. A drive that belongs elsewhere is reported, and nothing is written to it."""
     cause, _, next_step = drive_problem(inspecting_guards(servers), path.name).rpartition("; ")
     if cause:
         return [Finding("disks", cause, next_step)]
@@ -68,7 +70,7 @@ def _listed(path: Path, servers: Sequence[ServerFile]) -> list[Finding]:
 def of_disk(
     path: Path, mount_check: bool, fs: Fs | None = None, now: Callable[[], float] = time.time
 ) -> Iterator[Finding]:
-    """path: of a device's directory."""
+    """Checks the drive whose directory is `path`."""
     fs = fs or Fs()
     if mount_check and not os.path.ismount(path):
         yield Finding("disks", f"{path}: nothing is mounted there", f"mount {path}, or set mount_check = no")
@@ -79,7 +81,7 @@ def of_disk(
             yield Finding(
                 "space", f"{path}: {free / size:.1%} is free", "add drives, or delete data that is not needed"
             )
-        yield from _tried(path, fs)
+        yield from _write_test(path, fs)
         ahead_s, name = _newest_ahead(path, now())
     except OSError as error:
         yield Finding(
@@ -94,7 +96,7 @@ def of_disk(
         )
 
 
-def _tried(path: Path, fs: Fs) -> Iterator[Finding]:
+def _write_test(path: Path, fs: Fs) -> Iterator[Finding]:
     fd, name = fs.open_temporary(str(path), prefix=".doctor.")
     try:
         try:
@@ -122,7 +124,7 @@ def _tried(path: Path, fs: Fs) -> Iterator[Finding]:
 
 
 def _newest_ahead(path: Path, now_s: float) -> tuple[float, str]:
-    """(how far the newest of some names lies ahead of now, which it is)."""
+    """Returns how many seconds the newest sampled file is ahead of now_s, and that file's name."""
     newest, newest_name = 0.0, ""
     for name in islice(_names(path), FILES_LOOKED_AT):
         try:
@@ -137,5 +139,5 @@ def _newest_ahead(path: Path, now_s: float) -> tuple[float, str]:
 def _names(path: Path) -> Iterator[str]:
     for top in sorted(path.glob("objects*")):
         for file in top.glob("*/*/*/*"):
-            if file.suffix in _KEPT_NAMES:
+            if file.suffix in _OBJECT_SUFFIXES:
                 yield file.name

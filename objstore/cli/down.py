@@ -1,4 +1,4 @@
-"""objstore down DIR: stop a running cluster and wait until it is gone."""
+"""objstore down DIR: stops a running cluster and waits until it has exited."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ EXAMPLE = """\
 example:
   objstore down ~/cluster
 """
-_PATIENCE_S = 10.0
+_TIMEOUT_S = 10.0
 _POLL_S = 0.02
 
 
@@ -24,10 +24,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = existing(arguments)
     pid = ask_supervisor(directory, {"do": "stop"})["pid"]
-    end = time.monotonic() + _PATIENCE_S
+    end = time.monotonic() + _TIMEOUT_S
     while is_held(directory.run):
         if time.monotonic() > end:
-            raise CommandError(f"{directory.root}: supervisor {pid} did not exit within {_PATIENCE_S:g} s", code=FAILED)
+            raise CommandError(f"{directory.root}: supervisor {pid} did not exit within {_TIMEOUT_S:g} s", code=FAILED)
         time.sleep(_POLL_S)
     terminal.say(f"{directory.root}: stopped")
     return OK

@@ -1,4 +1,4 @@
-"""objstore drive add|drain|replace|remove DIR NODE DRIVE: the drives of a cluster, one at a time, plan first."""
+"""objstore drive add|drain|replace|remove DIR NODE DRIVE: changes one drive of a cluster, after showing the plan."""
 
 from __future__ import annotations
 

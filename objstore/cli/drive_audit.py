@@ -1,8 +1,8 @@
-"""objstore-drive-audit CONF: unmount the disks of which the kernel's log has errors (B3.15). For cron, as root.
+"""objstore-drive-audit CONF: unmounts drives that have errors in the kernel log. It is meant for root's crontab.
 
-What the others of the cluster see then is a disk that is away, which they know how to work around; a disk that answers
-slowly and wrong is worse. A log that would take most disks of the machine speaks of a controller, a cable or a wrong
-pattern: then nothing is unmounted.
+The cluster then sees a missing drive, which it can work around. A drive that responds slowly or incorrectly does more
+harm. If most drives of the node have errors, the likely cause is a controller, a cable or a wrong pattern, and nothing
+is unmounted.
 """
 
 from __future__ import annotations
@@ -40,7 +40,12 @@ _BLOCK = Path("/sys/class/block")
 
 @dataclass(slots=True)
 class Disk:
-    """A mounted device. path: where. kernel_name: sdb1, dm-0. errors: in the time that counts."""
+    """A mounted drive.
+
+    path: The mount point.
+    kernel_name: The name of the block device, such as sdb1 or dm-0.
+    errors: The number of errors within the configured time window.
+    """
 
     path: str
     kernel_name: str
@@ -73,7 +78,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     may_unmount = settings.unmount_failed_device and not arguments.dry_run
     problems = [*unreadable, *judge(disks, counts, settings.error_limit, unmount if may_unmount else None)]
     if not arguments.dry_run:
-        problems += _tell_recon(Path(settings.recon_cache_path), disks)
+        problems += _write_recon(Path(settings.recon_cache_path), disks)
     if arguments.json:
         terminal.say(json.dumps({"disks": [asdict(disk) for disk in disks], "problems": problems}, indent=2))
     else:
@@ -87,7 +92,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def disks_below(device_dir: str, mounts: Iterable[tuple[str, str]]) -> list[Disk]:
-    """What is mounted directly below device_dir, by path. Links such as /dev/mapper/… are followed."""
+    """Returns the mounts directly below device_dir, sorted by path. Links such as /dev/mapper/… are resolved."""
     root = Path(device_dir).resolve()
     return sorted(
         (Disk(where, Path(device).resolve().name) for device, where in mounts if Path(where).parent == root),
@@ -98,7 +103,10 @@ def disks_below(device_dir: str, mounts: Iterable[tuple[str, str]]) -> list[Disk
 def count_errors(
     settings: DriveAuditSettings, patterns: Sequence[re.Pattern[str]], now: datetime, booted: datetime
 ) -> tuple[Counter[str], list[str]]:
-    """(errors of each name the kernel gives a disk, what is wrong with the logs). A line counts once for a name."""
+    """Returns the error count for each kernel device name, and the problems with reading the logs.
+
+    A log line counts at most once for each name.
+    """
     counts: Counter[str] = Counter()
     problems = []
     since = now - timedelta(minutes=settings.minutes)
@@ -121,10 +129,11 @@ def judge(
     unmount: Callable[[str], str] | None,
     is_part_of: Callable[[str, str], bool] = lambda part, disk: (_BLOCK / disk / part).is_dir(),
 ) -> list[str]:
-    """Fill in what is known of the disks, and unmount the bad ones; returns what went wrong.
+    """Records the error counts in `disks`, unmounts the bad drives, and returns the problems that occurred.
 
-    unmount(path): returns why it failed, or ""; None: nothing is unmounted. is_part_of(sdb1, sdb): an error of a whole
-    disk is one of each of its partitions."""
+    unmount(path): Returns the reason for a failure, or "". If it is None, nothing is unmounted.
+    is_part_of("sdb1", "sdb"): Whether a partition is on a block device, whose errors count for all its partitions.
+    """
     for disk in disks:
         disk.errors = sum(
             count for name, count in counts.items() if name == disk.kernel_name or is_part_of(disk.kernel_name, name)
@@ -147,7 +156,7 @@ def judge(
 
 
 def unmount(path: str) -> str:
-    """Lazily: what has files open there keeps them until it closes them. Why it failed, "" if it did not."""
+    """Unmounts a drive and returns the reason for a failure, or "". The unmount is lazy, so open files stay usable."""
     try:
         done = subprocess.run(
             ["umount", "-fl", "--", path], capture_output=True, text=True, timeout=UNMOUNT_WITHIN_S, check=False
@@ -157,8 +166,11 @@ def unmount(path: str) -> str:
     return "" if done.returncode == 0 else done.stderr.strip() or f"exit code {done.returncode}"
 
 
-def _tell_recon(directory: Path, disks: Sequence[Disk]) -> list[str]:
-    """drive_audit_errors is the sum that Swift's tools read; the rest is ours."""
+def _write_recon(directory: Path, disks: Sequence[Disk]) -> list[str]:
+    """Writes the results to the recon cache.
+
+    Swift's tools read the sum in drive_audit_errors; the other key is our own.
+    """
     entries = {
         "drive_audit_errors": sum(disk.errors for disk in disks),
         "drive_audit_devices": [asdict(disk) for disk in disks if disk.errors],

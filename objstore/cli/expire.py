@@ -1,4 +1,4 @@
-"""objstore expire: have an object delete itself at some moment, or never."""
+"""objstore expire: sets or clears the expiry time of an object."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def _expire(account: Account, where: Place, at_s: int | None, terminal: Terminal
     headers = account.head(where.path)
     if headers is None:
         raise CommandError(nothing_there(where), code=FAILED)
-    # A POST replaces them all.
+    # A POST replaces all metadata, so the existing headers are sent again.
     kept = {name: value for name, value in own_headers(headers).items() if name != _DELETE_AT}
     account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
     when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"

@@ -1,4 +1,4 @@
-"""When something ends, as people write it: a duration from now, a date in UTC, or Unix seconds. Pure."""
+"""Parsing of expiry times: a duration from now, a date in UTC, or Unix seconds. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ EXPECTED = "expected 30m, 12h, 7d, 2w, a date such as 2027-01-31 or 2027-01-31T1
 
 
 def expiry(text: str, now_s: float) -> int:
-    """The moment in Unix seconds. Raises ValueError for text that is not one, and for the past."""
+    """Returns the time in Unix seconds. Raises ValueError if the text is invalid or the time is in the past."""
     duration = _DURATION.fullmatch(text)
     found = int(now_s) + int(duration[1]) * _SECONDS[duration[2]] if duration else parse_expiry(text)
     if found is None:

@@ -1,6 +1,7 @@
-"""objstore-form-signature: the signature of a form by which browsers upload, and the form (B5.11, A5.3).
+"""objstore-form-signature: prints the signature for an HTML upload form, or the whole form.
 
-Made here; nothing is asked of the cluster. The key is one of the account's or the container's for links.
+The signature is computed locally, without contacting the cluster. The key is a temporary URL key of the account or the
+container.
 """
 
 from __future__ import annotations
@@ -77,7 +78,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _form(action: str, fields: dict[str, str]) -> str:
-    """Fields stand before the files: what comes behind one is not read."""
+    """Returns the HTML form. The fields precede the files, because the proxy ignores fields that follow a file."""
     lines = [f'<form action="{html.escape(action)}" method="POST" enctype="multipart/form-data">']
     for name in (*SIGNED, "signature"):
         lines.append(f'  <input type="hidden" name="{name}" value="{html.escape(fields[name])}">')
@@ -86,7 +87,7 @@ def _form(action: str, fields: dict[str, str]) -> str:
 
 
 def _expires(text: str) -> int:
-    """A type for argparse. Bare digits mean seconds from now here, as they do for Swift's command."""
+    """Parses WHEN. Up to seven plain digits mean seconds from now, as in Swift's command."""
     now_s = time.time()
     try:
         return expiry(f"{int(text)}s" if text.isascii() and text.isdigit() and len(text) <= 7 else text, now_s)

@@ -1,7 +1,7 @@
-"""objstore-get-nodes: where the copies of an account, container or object are, or would be (B5.8).
+"""objstore-get-nodes: shows where the replicas of an account, container or object belong.
 
-Prints the partition, the hash, every primary and the first handoffs, with commands that ask each server and look on
-each disk. Reads a ring and swift.conf; talks to nobody.
+The command prints the partition, the hash, all primaries and the first handoffs, with shell commands that query each
+server and list each directory. It reads a ring and swift.conf and does not use the network.
 """
 
 from __future__ import annotations
@@ -40,8 +40,12 @@ DEFAULT_SWIFT_DIR = Path("/etc/swift")
 
 @dataclass(frozen=True, slots=True)
 class Placed:
-    """A partition of one ring, and the name that led to it. names: account, container, object, as far as given.
-    directory: below the device, without the hash when no name was given. hash_hex: "" then."""
+    """The location of a partition in one ring.
+
+    names: The account, container and object, as far as they were given.
+    hash_hex: The hash of the name, or "" if no name was given.
+    directory: The path below the drive. It ends at the partition if no name was given.
+    """
 
     names: tuple[str, ...]
     partition: int
@@ -99,7 +103,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _ring_file(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
-    """(the ring, the words that are names)"""
+    """Returns the ring file and the remaining arguments, which are the names."""
     if arguments.policy_name is None:
         if not arguments.words:
             raise CommandError("specify a ring file, or a policy with -P; see --help", code=USAGE)
@@ -121,7 +125,7 @@ def _names(words: Sequence[str], has_partition: bool) -> tuple[str, ...]:
     names = tuple(words)
     if len(names) == 1:
         names = tuple(names[0].lstrip("/").split("/", 2))
-        # As copied from a client's URL.
+        # Accept a path that was copied from a client's URL.
         if len(names) > 1 and names[0] in ("v1", "v1.0"):
             names = tuple(words[0].lstrip("/").split("/", 3)[1:])
     if len(names) > 3 or not all(names):
@@ -156,7 +160,7 @@ def placed(
     *,
     with_all_handoffs: bool = False,
 ) -> Placed:
-    """The nodes of a partition: its primaries, and as many handoffs unless all are asked for."""
+    """Returns the primaries of a partition and an equal number of handoffs, or all handoffs on request."""
     primaries = ring.primaries(partition)
     handoffs = ring.handoffs(partition)
     chosen = tuple(handoffs if with_all_handoffs else islice(handoffs, len(primaries)))
@@ -164,7 +168,7 @@ def placed(
 
 
 def _kind_of(path: Path) -> tuple[str, int]:
-    """(account, container or object; policy index), from the name of a ring file."""
+    """Returns the kind (account, container or object) and the policy index from a ring file's name."""
     name = path.name.removesuffix(".ring.gz")
     kind, _, index = name.partition("-")
     if kind not in ("account", "container", "object") or (index and not index.isdigit()) or name == path.name:
@@ -173,7 +177,7 @@ def _kind_of(path: Path) -> tuple[str, int]:
 
 
 def as_json(placed: Placed) -> dict[str, object]:
-    """The value that --json prints."""
+    """Returns the value that --json prints."""
 
     def of(node: Node, is_handoff: bool) -> dict[str, object]:
         ip, port = node.address
@@ -189,25 +193,27 @@ def as_json(placed: Placed) -> dict[str, object]:
 
 
 def lines(placed: Placed) -> list[str]:
-    """The lines that the command prints for people."""
-    said = [f"{title:<12}{name}" for title, name in zip(("Account", "Container", "Object"), placed.names, strict=False)]
-    said += ["", f"{'Partition':<12}{placed.partition}", f"{'Hash':<12}{placed.hash_hex or '-'}", ""]
+    """Returns the lines of the human-readable output."""
+    output = [
+        f"{title:<12}{name}" for title, name in zip(("Account", "Container", "Object"), placed.names, strict=False)
+    ]
+    output += ["", f"{'Partition':<12}{placed.partition}", f"{'Hash':<12}{placed.hash_hex or '-'}", ""]
     nodes = [(node, "") for node in placed.primaries] + [(node, "  [Handoff]") for node in placed.handoffs]
-    said += [f"Server:Port Device  {_address(node)} {node.name}{mark}" for node, mark in nodes]
+    output += [f"Server:Port Device  {_address(node)} {node.name}{mark}" for node, mark in nodes]
     if placed.names:
-        said += [
+        output += [
             "",
             *(
                 f'curl -g -I "{placed.url(node)}"{_policy_header(placed)}{mark and "  # Handoff"}'
                 for node, mark in nodes
             ),
         ]
-    said += ["", "# Set DEVICE to that node's devices directory, e.g. export DEVICE=/srv/node"]
-    said += [
+    output += ["", "# Set DEVICE to that node's devices directory, e.g. export DEVICE=/srv/node"]
+    output += [
         f'ssh {node.address[0]} "ls -lah ${{DEVICE:-/srv/node}}/{node.name}/{placed.directory}"{mark and "  # Handoff"}'
         for node, mark in nodes
     ]
-    return said
+    return output
 
 
 def _address(node: Node) -> str:

@@ -1,4 +1,4 @@
-"""Gives a server process its cluster identity and, for a storage server, the checks of requests and drives."""
+"""The cluster identity of a server process and, for a storage server, the identity checks of requests and drives."""
 
 from __future__ import annotations
 
@@ -18,19 +18,23 @@ from objstore.runtime.at_once import within
 from objstore.runtime.devices import Devices
 
 LABEL_S = 1.0
-"""How long the start of a server waits for its drives to be checked. A slower drive does not hold it up."""
+"""How long a starting server waits for its drives to be checked. A slower drive does not delay the start further."""
 
 
 @contextmanager
 def server_identity(server: ServerFile) -> Iterator[Callable[[WSGIApp], WSGIApp]]:
-    """Build the server's application inside the block, and wrap it with the yielded function. Raises ConfigError."""
+    """Yields a function that wraps the server's application, which must be built inside the block.
+
+    Raises ConfigError.
+    """
     cluster = load_cluster(server.swift_dir)
     if server.role in FOR_PEOPLE:
         with calling_as(identity_of(cluster)):
             yield lambda app: app
         return
     with storage_identity(server, cluster) as guard:
-        # Label the drives now: one that has never served a request must be recognised in another's place, too.
+        # Label the drives now, so that a drive that has never served a request is also detected in another drive's
+        # place.
         devices = Devices(server.devices, server.settings.mount_check)
         within({name: partial(_check, devices, name) for name in guard.places.current.own_names}, LABEL_S)
         yield partial(IdentityGate, secrets=cluster.secrets, places=guard.places)

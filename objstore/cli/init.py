@@ -1,4 +1,4 @@
-"""objstore init DIR: lay out a cluster without starting it."""
+"""objstore init DIR: creates a cluster's directory without starting it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
-    """Options that describe a new cluster; on one that exists already they have no effect."""
+    """Adds the options that describe a new cluster. They have no effect on an existing cluster."""
     plan = parser.add_argument_group("a new cluster")
     plan.add_argument(
         "--nodes", type=int, default=_DEFAULT.nodes, help="number of storage nodes (default: %(default)s)"
@@ -102,7 +102,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def drive_weight(text: str) -> int:
-    """A type for argparse: a weight from 1 to WEIGHT_MAX."""
+    """Parses a weight from 1 to WEIGHT_MAX, as an argparse type."""
     weight = int(text)
     if not 0 < weight <= WEIGHT_MAX:
         raise argparse.ArgumentTypeError(f"{text}: expected a whole number from 1 to {WEIGHT_MAX}")
@@ -151,7 +151,7 @@ def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace,
 
 
 def _own_address() -> str:
-    """Raises CommandError when there is more than one to choose from."""
+    """Returns the only non-loopback address of this node. Raises CommandError if there is none or more than one."""
     loopback = ("127.", "::1", "fe80:")
     addresses = sorted(address for address in local_addresses() if not address.startswith(loopback))
     if len(addresses) != 1:
@@ -161,7 +161,7 @@ def _own_address() -> str:
 
 
 def make(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
-    """Lay out a cluster as the arguments say. Raises CommandError."""
+    """Creates the cluster that the arguments describe. Raises CommandError."""
     try:
         initialise(directory, _plan(arguments, arguments.bind or _DEFAULT.ip), Fs())
     except InitError as error:

@@ -1,4 +1,4 @@
-"""objstore join HOST:PORT --token T --zone Z --drives PATH…: this machine becomes a node of a cluster, and starts."""
+"""objstore join HOST:PORT --token T --zone Z --drives PATH…: adds this machine to a cluster as a node and starts it."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ def _plan(arguments: argparse.Namespace) -> JoinPlan:
 
 
 def _token(arguments: argparse.Namespace, directory: ClusterDirectory, terminal: Terminal) -> tokens.Token | None:
-    """None when none was given and a join that broke off can go on without."""
+    """Returns the join token, or None if none was given and an interrupted join can resume without it."""
     text = arguments.token or terminal.environ.get(_TOKEN_VARIABLE, "")
     if not text and (directory.root / DRAFT).is_dir():
         return None
@@ -136,7 +136,8 @@ def _token(arguments: argparse.Namespace, directory: ClusterDirectory, terminal:
 
 
 def _start(directory: ClusterDirectory, is_detached: bool, terminal: Terminal) -> int:
-    """Become `objstore up` by exec: servers must not be forked from a process that has used threads."""
+    """Replaces this process with `objstore up`, because servers must not be forked from a process that has used
+    threads."""
     command = [sys.executable, "-P", "-m", "objstore.cli.main", "up", str(directory.root)]
     terminal.stdout.flush()
     os.execv(sys.executable, command + (["--detach"] if is_detached else []))

@@ -1,4 +1,4 @@
-"""Whether a proxy that encrypts would find its root secrets: told before it is started."""
+"""A check, before the start, that an encrypting proxy can load its root secrets."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from objstore.middleware.encryption.root_secrets import keymaster_settings
 
 
 def keymaster_problems(proxy: IniFile) -> Iterator[str]:
-    """Of a keymaster in the pipeline whose secrets stand in files; one line each, without a secret."""
+    """Yields one line for each problem of a file-based keymaster in the pipeline. The lines contain no secrets."""
     for name in pipeline(proxy)[:-1]:
         section = section_of(proxy, name, is_app=False)
         if section is None:

@@ -1,12 +1,12 @@
-"""Which cluster a command for users talks to, and as whom: by flags, a directory of `objstore up`, or the environment.
+"""Selection of the cluster and the credentials for the object commands, from flags or from the environment.
 
-    --auth URL --user ACCOUNT:USER --key KEY                     any cluster, authentication version 1
-    --cluster DIR, OBJSTORE_CLUSTER                              of this machine; its first user, or --user
-    ST_AUTH, ST_USER, ST_KEY                                     as python-swiftclient has them
-    OS_STORAGE_URL, OS_AUTH_TOKEN                                both known already
-    OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME, …    Keystone, version 3
+    --auth URL --user ACCOUNT:USER --key KEY                     any cluster, with authentication version 1
+    --cluster DIR, OBJSTORE_CLUSTER                              a local cluster, as its first user or --user
+    ST_AUTH, ST_USER, ST_KEY                                     as in python-swiftclient
+    OS_STORAGE_URL, OS_AUTH_TOKEN                                an existing token
+    OS_AUTH_URL, OS_USERNAME, OS_PASSWORD, OS_PROJECT_NAME, …    Keystone version 3
 
-A flag beats the variable of the same meaning.
+A flag overrides the corresponding variable.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.servers import read_server
 from objstore.runtime.fs import Fs
 
-_NOWHERE = (
+_NO_CLUSTER = (
     "no cluster was specified; use one of:",
     "  --cluster DIR                                  a local cluster of objstore up (or OBJSTORE_CLUSTER)",
     "  --auth URL --user ACCOUNT:USER --key KEY       any other cluster (or ST_AUTH, ST_USER, ST_KEY)",
@@ -55,7 +55,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def account_of(arguments: argparse.Namespace, terminal: Terminal) -> Account:
-    """Close its session at the end. Raises CommandError, ConfigError."""
+    """Returns the selected account. The caller must close its session. Raises CommandError or ConfigError."""
     environ = environment(terminal)
     login, ca_file = _login(arguments, environ)
     trust = Trust(arguments.cacert or environ.get("OS_CACERT", "") or ca_file, arguments.insecure)
@@ -63,16 +63,16 @@ def account_of(arguments: argparse.Namespace, terminal: Terminal) -> Account:
 
 
 def environment(terminal: Terminal) -> dict[str, str]:
-    """A file of `export` lines that Windows saved leaves a carriage return at the end of every value."""
+    """Returns the environment without trailing carriage returns, which a file of `export` lines from Windows leaves."""
     return {name: value.rstrip("\r") for name, value in terminal.environ.items()}
 
 
 def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[Login, str]:
-    """How to log in, and the certificates to trust."""
+    """Returns the login method and the file of certificates to trust."""
     auth = arguments.auth
     directory = arguments.cluster or (Path(environ["OBJSTORE_CLUSTER"]) if environ.get("OBJSTORE_CLUSTER") else None)
     if auth is None and directory is not None:
-        return _of_directory(ClusterDirectory(directory.expanduser().resolve()), arguments)
+        return _directory_login(ClusterDirectory(directory.expanduser().resolve()), arguments)
     auth = auth or environ.get("ST_AUTH", "")
     if auth:
         user, key = arguments.user or environ.get("ST_USER", ""), arguments.key or environ.get("ST_KEY", "")
@@ -82,19 +82,20 @@ def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[L
         return PasswordV1(auth, user, key), ""
     login = of_openstack(environ)
     if login is None:
-        raise CommandError(*_NOWHERE, code=USAGE)
+        raise CommandError(*_NO_CLUSTER, code=USAGE)
     return login, ""
 
 
 def of_openstack(environ: Mapping[str, str]) -> Login | None:
-    """By the variables that begin with OS_, if they are there. Raises CommandError when some are missing."""
+    """Returns the login that the OS_* variables describe, or None. Raises CommandError if they are incomplete."""
     if environ.get("OS_STORAGE_URL") and environ.get("OS_AUTH_TOKEN"):
         return Given(environ["OS_STORAGE_URL"], environ["OS_AUTH_TOKEN"])
     return _keystone(environ) if environ.get("OS_AUTH_URL") else None
 
 
-def _of_directory(directory: ClusterDirectory, arguments: argparse.Namespace) -> tuple[Login, str]:
-    """The user's key is read from the cluster's own file, by whoever may read that."""
+def _directory_login(directory: ClusterDirectory, arguments: argparse.Namespace) -> tuple[Login, str]:
+    """Returns a login with the user's key from the cluster's own configuration, which the caller must be able to
+    read."""
     if not directory.exists:
         raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
     if not directory.has_proxy:
@@ -131,7 +132,7 @@ def _keystone(environ: Mapping[str, str]) -> KeystoneV3:
 
 
 def _domain(environ: Mapping[str, str], name: str) -> dict[str, str]:
-    """By id where that is given, else by name; without either the one that Keystone makes first."""
+    """Returns the Keystone domain by ID if one is set, otherwise by name, and otherwise the default domain."""
     if environ.get(f"{name}_ID"):
         return {"id": environ[f"{name}_ID"]}
     if environ.get(f"{name}_NAME"):

@@ -1,4 +1,4 @@
-"""objstore ls: containers, or objects of one, as a directory would show them."""
+"""objstore ls: lists containers, or the objects in one container, like a directory."""
 
 from __future__ import annotations
 
@@ -72,14 +72,14 @@ def _rows(account: Account, arguments: argparse.Namespace) -> Iterator[Row]:
     elif arguments.prefix is not None or where.is_directory:
         yield from account.objects(where.container, where.below + (arguments.prefix or ""), delimiter)
     else:
-        # Of all names with this beginning the name itself comes first.
+        # An exact match sorts first among the names with this prefix.
         yield from (row for row in account.objects(where.container, where.name, limit=1) if row.name == where.name)
         yield from account.objects(where.container, where.below, delimiter)
 
 
 def _line(row: Row, arguments: argparse.Namespace, *, is_container: bool) -> str:
     if arguments.json:
-        return json.dumps(_facts(row, is_container))
+        return json.dumps(_to_json(row, is_container))
     name = printable(row.name)
     if not arguments.long:
         return name
@@ -91,7 +91,7 @@ def _line(row: Row, arguments: argparse.Namespace, *, is_container: bool) -> str
     return f"{size:>14}  {row.last_modified[:19]:19}  {printable(row.content_type):24}  {name}"
 
 
-def _facts(row: Row, is_container: bool) -> dict[str, object]:
+def _to_json(row: Row, is_container: bool) -> dict[str, object]:
     if row.is_directory:
         return {"directory": row.name}
     if is_container:

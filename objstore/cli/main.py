@@ -1,7 +1,7 @@
-"""objstore: the umbrella command. One module per subcommand; each is imported only when it is asked for.
+"""The `objstore` command. Each subcommand is a module that is imported only when it is run.
 
-Exit codes: 0 done; 1 it failed or is not running; 2 wrong usage; 78 the configuration or the directory cannot be used;
-130 Ctrl-C before it was done.
+Exit codes: 0 success; 1 failure, or the cluster is not running; 2 usage error; 78 the configuration or the directory
+cannot be used; 130 interrupted by Ctrl-C.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ COMMANDS = {
     "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OWN_HELP = frozenset({"ls"})
-"""Commands in which -h means something else: they have --help alone."""
+"""Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
 example:
   objstore up ~/cluster            run a cluster of four nodes with three replicas in the foreground
@@ -58,7 +58,7 @@ def main(
     stderr: TextIO | None = None,
     environ: Mapping[str, str] | None = None,
 ) -> int:
-    """Run one subcommand; returns the exit code."""
+    """Runs one subcommand and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     argv = list(sys.argv[1:] if argv is None else argv)
     if not argv or argv[0] not in COMMANDS:
@@ -77,7 +77,7 @@ def main(
 
 
 def run_command(run: Callable[[], int], terminal: Terminal) -> int:
-    """Call a command and turn what it raises into lines and an exit code; a bug keeps its traceback."""
+    """Runs a command and converts expected exceptions to messages and an exit code. A bug keeps its traceback."""
     try:
         return run()
     except CommandError as error:

@@ -1,4 +1,4 @@
-"""objstore metrics DIR: the scrape configuration for Prometheus, with every server of the rings and the token."""
+"""objstore metrics DIR: prints a Prometheus scrape configuration with all servers in the rings and the token."""
 
 from __future__ import annotations
 
@@ -53,15 +53,15 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         etc, proxy_conf = directory.etc, directory.proxy_conf
     token = metrics_token(load_cluster(etc).secrets)
     proxies = [endpoint(read_server(proxy_conf, "proxy-server", PROXY_NODE))] if proxy_conf.exists() else []
-    jobs = [*_of_proxies([*proxies, *arguments.proxy], token), *_of_storage_servers(etc)]
+    jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token), *_storage_jobs(etc)]
     terminal.say("scrape_configs:")
     for line in jobs:
         terminal.say(f"  {line}")
     return OK
 
 
-def _of_proxies(proxies: Sequence[str], token: str) -> Iterator[str]:
-    """proxies: with or without a scheme. Prometheus has one for all targets of a job."""
+def _proxy_jobs(proxies: Sequence[str], token: str) -> Iterator[str]:
+    """Yields one job per URL scheme, because all targets of a Prometheus job share a scheme. The default is http."""
     by_scheme: dict[str, list[str]] = {}
     for proxy in proxies:
         scheme, separator, address = proxy.rpartition("://")
@@ -72,7 +72,7 @@ def _of_proxies(proxies: Sequence[str], token: str) -> Iterator[str]:
         yield f"  authorization: {{credentials: {token}}}"
 
 
-def _of_storage_servers(etc: Path) -> Iterator[str]:
+def _storage_jobs(etc: Path) -> Iterator[str]:
     for kind in STORAGE_KINDS:
         try:
             found = hosts([path for path in etc.glob("*.ring.gz") if path.name.split(".")[0].split("-")[0] == kind])

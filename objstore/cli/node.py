@@ -1,4 +1,4 @@
-"""objstore node stop|start|drain|remove DIR NODE, node token|holder|rotate-key DIR: one node, or what makes one."""
+"""objstore node stop|start|drain|remove DIR NODE and node token|holder|rotate-key DIR: administers nodes."""
 
 from __future__ import annotations
 
@@ -66,18 +66,19 @@ def _do(nodes: AnyNodes, arguments: argparse.Namespace, terminal: Terminal) -> i
             nodes.start(arguments.node)
             terminal.say(f"{arguments.node}: starting")
         case "token":
-            _say_token(nodes.new_token(), terminal)
+            _print_token(nodes.new_token(), terminal)
         case "holder":
             terminal.say(nodes.take_over(is_lost=arguments.lost))
         case _:
-            # Exit code 0 also when a node has yet to confirm: the holder goes on.
+            # The exit code is 0 even if a node has not confirmed yet, because the ring coordinator continues the
+            # rotation.
             terminal.say(nodes.rotate_key())
     return OK
 
 
-def _say_token(made: JoinToken, terminal: Terminal) -> None:
-    """The token alone on standard output, so that a script can take it; what to do with it on a terminal only."""
-    terminal.say(made.token)
+def _print_token(token: JoinToken, terminal: Terminal) -> None:
+    """Prints the token. Instructions follow only on a terminal, so that a script can capture the token alone."""
+    terminal.say(token.token)
     if terminal.shows_secrets:
         terminal.say("the token is valid for one use within an hour; on the new machine, run:")
-        terminal.say(f"  objstore join {made.holder} --token TOKEN --zone z2 --drives PATH ...")
+        terminal.say(f"  objstore join {token.holder} --token TOKEN --zone z2 --drives PATH ...")

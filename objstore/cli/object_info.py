@@ -1,7 +1,8 @@
-"""objstore-object-info: what one file of an object says, and whether its body is what was written (B5.8).
+"""objstore-object-info: shows the metadata of one object file and verifies its body.
 
-Reads a .data, .meta or .ts file: name, times, metadata by kind, digest of the body; with swift.conf and the ring at
-hand also whether it lies where it belongs. Changes nothing, quarantines nothing.
+The command reads a .data, .meta or .ts file and prints the name, the timestamps, the metadata by kind and the digest of
+the body. If swift.conf and the ring are available, it also checks that the file is in the right place. It does not
+change or quarantine anything.
 """
 
 from __future__ import annotations
@@ -41,8 +42,11 @@ _OWN = ("content-length", "content-type", "etag", "x-timestamp")
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """One file. problems: each a sentence; none when all that could be checked is right. digest: MD5 of the body, ""
-    when it was not read."""
+    """The result of inspecting one object file.
+
+    digest: The MD5 of the body, or "" if the body was not read.
+    problems: One sentence per problem. It is empty if all checks passed.
+    """
 
     path: Path
     size: int
@@ -94,7 +98,7 @@ def _digest(path: Path) -> str:
 
 
 def _damage(path: Path, size: int, metadata: Metadata, digest: str) -> list[str]:
-    """Problems of the file itself: where it is not as it was written."""
+    """Returns the differences between the file's contents and its metadata."""
     if path.suffix != DATA:
         return []
     problems = []
@@ -108,7 +112,7 @@ def _damage(path: Path, size: int, metadata: Metadata, digest: str) -> list[str]
 
 
 def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict[str, object], list[str]]:
-    """(what is known of where it belongs, what is wrong about where it lies). Without swift.conf nothing is known."""
+    """Returns where the file belongs, and the problems with its actual location. Both are empty without swift.conf."""
     if swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists():
         return {}, []
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
@@ -130,8 +134,8 @@ def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict
     return place, problems
 
 
-def _sorted_out(headers: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Metadata by kind, the file's own headers left out."""
+def _grouped_metadata(headers: Mapping[str, str]) -> dict[str, dict[str, str]]:
+    """Groups the metadata by kind, omitting the headers that describe the file itself."""
     kinds: dict[str, dict[str, str]] = {"system": {}, "transient system": {}, "user": {}, "other": {}}
     prefixes = {
         "x-object-sysmeta-": "system",
@@ -146,7 +150,7 @@ def _sorted_out(headers: Mapping[str, str]) -> dict[str, dict[str, str]]:
 
 
 def _readable(wsgi_text: str) -> str:
-    """Header text for a person: UTF-8 as what it means, anything else marked."""
+    """Decodes a WSGI header string as UTF-8 for display, replacing invalid bytes."""
     return wsgi_text.encode("latin-1", "replace").decode("utf-8", "replace")
 
 
@@ -158,7 +162,7 @@ def _as_json(found: Found) -> dict[str, object]:
         **{name.replace("-", "_"): headers[name] for name in _OWN if name in headers},
         "size": found.size,
         "body_md5": found.digest or None,
-        "metadata": _sorted_out(headers),
+        "metadata": _grouped_metadata(headers),
         **found.place,
         "problems": list(found.problems),
     }
@@ -176,7 +180,7 @@ def _lines(found: Found) -> list[str]:
     for name, value in found.place.items():
         text = " ".join(map(str, value)) if isinstance(value, list) else value
         lines.append(f"{name.replace('_', ' ').capitalize():<15}{text}")
-    for kind, items in _sorted_out(headers).items():
+    for kind, items in _grouped_metadata(headers).items():
         lines.append(f"{kind.capitalize()} metadata:")
         lines += [f"  {name}: {value}" for name, value in items.items()] or ["  none"]
     return lines

@@ -1,4 +1,4 @@
-"""objstore-oldies: our processes that have run for long (B5.9): after an upgrade, those of the old version."""
+"""objstore-oldies: lists long-running objstore processes, such as those that still run old code after an upgrade."""
 
 from __future__ import annotations
 

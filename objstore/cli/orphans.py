@@ -1,8 +1,8 @@
-"""objstore-orphans: our processes that nothing on this machine manages any more (B5.9).
+"""objstore-orphans: lists objstore processes on this node that nothing manages.
 
-A process belongs to somebody when it descends from one that a pid file names, that runs in a systemd service, or that
-is the supervisor of `objstore up`. What makes a single pass (once) is somebody's as well. Everything else of our title
-is an orphan: started by hand, or its pid file was lost.
+A process is managed if it descends from a process that a pid file names, that runs in a systemd service, or that is the
+supervisor of `objstore up`. A process that runs a single pass (--once) also counts as managed. Every other process with
+an objstore title is an orphan, which was started by hand or has lost its pid file.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def orphans(processes: Sequence[OurProcess], managed: Collection[int], age_s: float) -> list[OurProcess]:
-    """Those of at least that age whom nobody manages. managed: what pid files say. Pure."""
+    """Returns the unmanaged processes that are at least age_s old. `managed` holds the pids from the pid files."""
     by_pid = indexed(processes)
     return [
         each
@@ -77,7 +77,7 @@ def _is_managed(root: OurProcess, managed: Collection[int]) -> bool:
 
 
 def _signalled(one: OurProcess, number: signal.Signals, terminal: Terminal) -> bool:
-    """Whether it got the signal, or has ended in the meantime."""
+    """Sends the signal and returns whether it was delivered or the process had already exited."""
     try:
         send_if(one.pid, number, lambda process: process.title == one.title)
     except PermissionError:

@@ -1,6 +1,6 @@
-"""The DIR argument that most commands have, and what it must be.
+"""The DIR argument of the cluster commands and its validation.
 
-Those that administer take the address of a console as well, from any machine (console_login.py).
+The administrative commands also accept the address of a console, from any host (cli/console_login.py).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime import control
 
 SCHEMES = ("http://", "https://")
-"""What the address of a console begins with."""
+"""The prefixes that identify the address of a console."""
 
 
 def add_directory(parser: argparse.ArgumentParser) -> None:
@@ -32,7 +32,7 @@ def _directory(text: str) -> Path:
 
 
 def add_cluster(parser: argparse.ArgumentParser) -> None:
-    """DIR or an address: arguments.directory is a Path or a text then."""
+    """Adds an argument for a directory or a console address. arguments.directory is then a Path or a str."""
     help_ = "the cluster's directory, or the address of its console (https://HOST:PORT) for remote access"
     parser.add_argument("directory", metavar="DIR", type=_cluster, help=help_)
     group = parser.add_argument_group("remote access through a console")
@@ -47,7 +47,10 @@ def add_cluster(parser: argparse.ArgumentParser) -> None:
 
 
 def _cluster(text: str) -> Path | str:
-    """Of an address no more than its beginning: it may be that of a page."""
+    """Parses a directory or a console address.
+
+    Only the origin of an address is kept, because it may be a page's URL.
+    """
     if not text.startswith(SCHEMES):
         return Path(text)
     scheme, _, rest = text.partition("://")
@@ -58,18 +61,18 @@ def _cluster(text: str) -> Path | str:
 
 
 def directory_of(arguments: argparse.Namespace) -> ClusterDirectory:
-    """DIR with its real path, so that every process of the cluster says the same name."""
+    """Returns DIR with its resolved path, so that all processes of the cluster use the same name."""
     return ClusterDirectory(arguments.directory.expanduser().resolve())
 
 
 def shown_name(arguments: argparse.Namespace) -> str:
-    """How another command names the same cluster."""
+    """Returns the argument with which a suggested command can name the same cluster."""
     is_directory = isinstance(arguments.directory, Path)
     return str(directory_of(arguments).root) if is_directory else arguments.directory
 
 
 def existing(arguments: argparse.Namespace) -> ClusterDirectory:
-    """DIR, which must hold a cluster and be no address."""
+    """Returns DIR. Raises CommandError if it is a console address or does not contain a cluster."""
     if not isinstance(arguments.directory, Path):
         raise CommandError(
             f"{arguments.directory}: this command must be run on a node, with the node's directory", code=USAGE
@@ -87,7 +90,7 @@ def existing(arguments: argparse.Namespace) -> ClusterDirectory:
 
 
 def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
-    """Its answer; a CommandError when nobody answers or it says no."""
+    """Returns the supervisor's response. Raises CommandError if it is not running or refuses the request."""
     try:
         return supervisor.ask_supervisor(directory, message)
     except NotDone as error:

@@ -1,4 +1,4 @@
-"""The plan of a change of rings as lines for a human. Pure."""
+"""Formatting of the plan of a ring change as human-readable lines. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ DRIVES_SHOWN = 40
 
 
 def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) -> Iterator[str]:
-    """nodes: who has which address. rate: bytes per second that a drive copies."""
+    """Yields the lines that describe a plan.
+
+    nodes: The address of each node, by name.
+    rate: The bytes per second that one drive copies.
+    """
     for reason in plan.refusals:
         yield f"refused: {reason}"
     if plan.refusals:
@@ -28,7 +32,7 @@ def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) 
         if len(drives) > DRIVES_SHOWN:
             yield f"  … and {len(drives) - DRIVES_SHOWN} more; --json lists them all"
     yield ""
-    yield f"{_in_all(plan)}{_copying(plan, rate)}"
+    yield f"{_totals(plan)}{_copying(plan, rate)}"
     yield _steps(plan)
     for note in plan.notes:
         yield f"note: {note}"
@@ -60,7 +64,7 @@ def _drive_rows(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[dict
     ]
 
 
-def _in_all(plan: ChangePlan) -> str:
+def _totals(plan: ChangePlan) -> str:
     more = " or more" if plan.is_more else ""
     return f"total: {plan.moves} partition replicas{more}, {bytes_shown(plan.bytes, True)}"
 
@@ -75,11 +79,11 @@ def _steps(plan: ChangePlan) -> str:
         return text + "one step"
     more = " or more" if plan.is_more else ""
     by_hand = f"can be started manually in {waiting_text(plan.next_s)}"
-    return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has caught up ({by_hand})"
+    return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has finished ({by_hand})"
 
 
 def waiting_text(seconds: int) -> str:
-    """2 h 5 min, 5 min, 30 s."""
+    """Formats a duration, as in "2 h 5 min", "5 min" or "30 s"."""
     hours, minutes = seconds // 3600, seconds // 60 % 60
     if hours:
         return f"{hours} h {minutes} min"

@@ -1,8 +1,8 @@
-"""objstore-init SERVER… COMMAND: start, stop and ask about the servers and daemons of a machine (B5.1 to B5.3).
+"""objstore-init SERVER… COMMAND: starts, stops and reports on the servers and daemons of a node.
 
-For machines without a service manager; with systemd the units of etc/systemd do this better. Each process is the
-server's own command in a session of its own; its pid file says which one, and a signal goes only to a process that
-still is what was started (runtime/pid_files.py).
+The command is for nodes without a service manager. With systemd, the units in etc/systemd are the better choice. Each
+process runs the server's own command in its own session and is recorded in a pid file. A signal is sent only if the pid
+still belongs to the process that was started (runtime/pid_files.py).
 """
 
 from __future__ import annotations
@@ -105,19 +105,19 @@ def _parser() -> argparse.ArgumentParser:
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
-        asked, is_by_name = wanted(arguments.servers)
+        targets, is_by_name = wanted(arguments.servers)
     except UnknownServer as error:
         raise CommandError(str(error), code=USAGE) from None
     is_strict = is_by_name if arguments.strict is None else arguments.strict
     swift_dir, run_dir = arguments.swift_dir.resolve(), arguments.run_dir.resolve()
     found: list[PidFile] = []
     is_complete = True
-    for one in asked:
-        files = pid_files(one, swift_dir, run_dir, arguments.config_num)
+    for target in targets:
+        files = pid_files(target, swift_dir, run_dir, arguments.config_num)
         found += files
         if not files and is_strict:
             is_complete = False
-            terminal.complain(_missing(one, swift_dir))
+            terminal.complain(_missing(target, swift_dir))
     if not found:
         raise CommandError(f"{swift_dir}: no configuration found for the specified servers", code=FAILED)
     is_done = _command(arguments)(found, arguments, terminal)
@@ -128,7 +128,7 @@ _Command = Callable[[Sequence[PidFile], argparse.Namespace, Terminal], bool]
 
 
 def _command(arguments: argparse.Namespace) -> _Command:
-    """`once`, `no-daemon` and `no-wait` are ways to start; the options of those names mean the same."""
+    """Returns the command's handler. `once`, `no-daemon` and `no-wait` are variants of start, like the options."""
     return _TABLE.get(arguments.command, _start)
 
 
@@ -186,9 +186,9 @@ _TABLE: Mapping[str, _Command] = {
 }
 
 
-def _missing(one: Wanted, swift_dir: Path) -> str:
-    number = f" number {one.number}" if one.number else ""
-    return f"{one.server}: no configuration{number} in {swift_dir}"
+def _missing(target: Wanted, swift_dir: Path) -> str:
+    number = f" number {target.number}" if target.number else ""
+    return f"{target.server}: no configuration{number} in {swift_dir}"
 
 
 def _positive(text: str) -> int:

@@ -1,4 +1,4 @@
-"""Processes as objstore-oldies and objstore-orphans list them, and the age that both ask for."""
+"""The process listing and the age argument that objstore-oldies and objstore-orphans share."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def hours(text: str) -> float:
 
 
 def tell(rows: Sequence[OurProcess], terminal: Terminal, *, as_json: bool, is_wide: bool = True) -> None:
-    """One line each under a heading; nothing at all when there are none."""
+    """Prints a heading and one line per process. The text output is empty if there are no processes."""
     if as_json:
         found = [{"pid": each.pid, "hours": round(each.age_s / 3600, 2), "command": each.title} for each in rows]
         terminal.say(json.dumps(found, indent=2))

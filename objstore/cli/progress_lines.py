@@ -1,4 +1,4 @@
-"""Progress on a terminal: a line for each transfer under way and one for all, drawn over each other; else nothing."""
+"""The progress display, with one line per active transfer and a total. It is drawn in place, and only on a terminal."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _UP, _CLEAR_LINE = "\x1b[A", "\x1b[2K"
 
 
 class ProgressLines:
-    """unit: what is counted."""
+    """A progress display on standard error. `unit` names the items that are counted."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class ProgressLines:
         self._last_s = -_EVERY_S
 
     def draw(self) -> None:
-        """Show the current state; may be called at any rate, and redraws a few times a second."""
+        """Shows the current state. The caller may call this at any rate; it redraws only a few times per second."""
         now = self._now()
         if not self._is_shown or now - self._last_s < _EVERY_S:
             return
@@ -49,7 +49,7 @@ class ProgressLines:
         self._drawn = len(lines)
 
     def clear(self) -> None:
-        """Before anything else is written."""
+        """Erases the display. The caller must do this before writing other output."""
         if self._drawn:
             self._out.write(self._erased())
             self._out.flush()
@@ -65,17 +65,17 @@ class ProgressLines:
         return [*lines, self._total(now)]
 
     def _total(self, now: float) -> str:
-        all_of_it, elapsed_s = self._progress, max(now - self._progress.began_s, 1e-9)
-        more = "" if all_of_it.is_complete else "+"
-        text = f"{all_of_it.files_done}/{all_of_it.files}{more} {self._unit}"
+        progress, elapsed_s = self._progress, max(now - self._progress.began_s, 1e-9)
+        more = "" if progress.is_complete else "+"
+        text = f"{progress.files_done}/{progress.files}{more} {self._unit}"
         if self._unit != "files":
             return text
-        rate = all_of_it.done_bytes / elapsed_s
-        text += f"  {size_shown(all_of_it.done_bytes, True)}/{size_shown(all_of_it.size_bytes, True)}{more}"
+        rate = progress.done_bytes / elapsed_s
+        text += f"  {size_shown(progress.done_bytes, True)}/{size_shown(progress.size_bytes, True)}{more}"
         text += f"  {size_shown(int(rate), True)}/s"
-        left = all_of_it.size_bytes - all_of_it.done_bytes
+        left = progress.size_bytes - progress.done_bytes
         if rate > 0 and left > 0:
-            text += f"  {_time_shown(left / rate)} left"
+            text += f"  {_format_time(left / rate)} left"
         return text
 
 
@@ -86,7 +86,7 @@ def _transfer_line(transfer: Transfer) -> str:
     return f"[{bar}] {size_shown(transfer.size_bytes, True):>6}  {printable(transfer.name)}"
 
 
-def _time_shown(seconds: float) -> str:
+def _format_time(seconds: float) -> str:
     minutes, rest = divmod(int(min(seconds, 359_999)), 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02d}:{rest:02d}" if hours else f"{minutes}:{rest:02d}"

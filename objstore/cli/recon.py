@@ -1,7 +1,7 @@
-"""objstore-recon: asks every storage server of the rings how it is doing, all at once, and sums it up (B5.6).
+"""objstore-recon: queries all storage servers in the rings concurrently and summarizes their state.
 
-The options are swift-recon's. What each server is asked is GET /recon/… (middleware/recon.py), so that Swift's own
-servers can be asked as well.
+The options are those of swift-recon. The queries are GET /recon/… requests (middleware/recon.py), so they also work
+against Swift's servers.
 """
 
 from __future__ import annotations
@@ -93,40 +93,42 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not 0 < arguments.timeout <= 3600:
         raise CommandError(f"--timeout {arguments.timeout:g}: expected more than 0, at most 3600", code=USAGE)
     try:
-        asked = hosts(_rings(arguments), arguments.region, arguments.zone)
+        targets = hosts(_rings(arguments), arguments.region, arguments.zone)
     except RingFileError as error:
         raise CommandError(str(error)) from None
-    if not asked:
+    if not targets:
         raise CommandError("no host matches; check --region, --zone and --policy")
-    wish = Wish(arguments.kind, len(asked), arguments.human_readable, arguments.top, arguments.lowest, arguments.jitter)
+    options = Wish(
+        arguments.kind, len(targets), arguments.human_readable, arguments.top, arguments.lowest, arguments.jitter
+    )
     if not arguments.json:
-        terminal.say(f"{_RULE}\n--> Starting reconnaissance on {len(asked)} hosts ({arguments.kind})\n{_RULE}")
-    answers = ask_all(asked, [check.question(arguments.kind) for check in checks], arguments.timeout)
-    return _tell(checks, answers, wish, arguments, terminal)
+        terminal.say(f"{_RULE}\n--> Starting reconnaissance on {len(targets)} hosts ({arguments.kind})\n{_RULE}")
+    responses = ask_all(targets, [check.question(arguments.kind) for check in checks], arguments.timeout)
+    return _print_results(checks, responses, options, arguments, terminal)
 
 
-def _tell(
-    checks: Sequence[Check], answers: Answers, wish: Wish, arguments: argparse.Namespace, terminal: Terminal
+def _print_results(
+    checks: Sequence[Check], responses: Answers, options: Wish, arguments: argparse.Namespace, terminal: Terminal
 ) -> int:
     values: dict[str, object] = {}
     errors: list[dict[str, str]] = []
     is_wrong = False
     for check in checks:
-        question = check.question(wish.kind)
-        given = {host: of[question] for host, of in answers.items() if not of[question].problem}
-        silent = {host: of[question].problem for host, of in answers.items() if of[question].problem}
-        result = check.result(given, replace(wish, local_digests=_local_digests(check, arguments.swiftdir)))
-        is_wrong = is_wrong or result.is_wrong or bool(silent)
+        query = check.question(options.kind)
+        succeeded = {host: of[query] for host, of in responses.items() if not of[query].problem}
+        failed = {host: of[query].problem for host, of in responses.items() if of[query].problem}
+        result = check.result(succeeded, replace(options, local_digests=_local_digests(check, arguments.swiftdir)))
+        is_wrong = is_wrong or result.is_wrong or bool(failed)
         values[check.title] = result.value
-        errors += [_error(host, check, problem) for host, problem in silent.items()]
+        errors += [_error(host, check, problem) for host, problem in failed.items()]
         if not arguments.json:
             terminal.say(f"[{time.strftime('%Y-%m-%d %H:%M:%S')}] Checking {check.title}")
-            for host, problem in silent.items():
+            for host, problem in failed.items():
                 terminal.say(f"-> {host}: {shown_text(problem)}")
             for line in [*result.lines, _RULE]:
                 terminal.say(line)
     if arguments.json:
-        found = {"type": wish.kind, "hosts": [str(host) for host in answers], "checks": values, "errors": errors}
+        found = {"type": options.kind, "hosts": [str(host) for host in responses], "checks": values, "errors": errors}
         terminal.say(json.dumps(found, indent=2))
     return FAILED if is_wrong else OK
 
@@ -136,11 +138,11 @@ def _error(host: Host, check: Check, problem: str) -> dict[str, str]:
 
 
 def _checks(arguments: argparse.Namespace) -> list[Check]:
-    wanted = set(_OPTIONS) if arguments.all else set(arguments.checks or ())
-    if not wanted:
+    selected = set(_OPTIONS) if arguments.all else set(arguments.checks or ())
+    if not selected:
         raise CommandError("expected a check, such as -r or --all; see --help", code=USAGE)
-    found = [check for check in CHECKS if check.name in wanted and arguments.kind in check.kinds]
-    missing = wanted - {check.name for check in found}
+    found = [check for check in CHECKS if check.name in selected and arguments.kind in check.kinds]
+    missing = selected - {check.name for check in found}
     if missing and not arguments.all:
         named = ", ".join(_OPTIONS[name][0][-1] for name in sorted(missing))
         raise CommandError(f"{named}: not available for {arguments.kind} servers", code=USAGE)
@@ -148,7 +150,10 @@ def _checks(arguments: argparse.Namespace) -> list[Check]:
 
 
 def _rings(arguments: argparse.Namespace) -> list[Path]:
-    """The rings to ask: with objects those of all policies, unless one is asked for."""
+    """Returns the ring files whose hosts are queried.
+
+    For objects these are the rings of all policies, unless one is selected.
+    """
     swift_dir: Path = arguments.swiftdir.expanduser()
     if arguments.policy is not None:
         if arguments.kind != "object":

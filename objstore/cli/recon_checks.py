@@ -1,7 +1,7 @@
-"""The checks of objstore-recon: which question each asks, and what it makes of the answers. Pure.
+"""The checks of objstore-recon: the query that each one sends and its evaluation of the responses.
 
-A check gets the answers of all hosts at once and returns lines for a human and a value for --json. It never raises for
-what a host said: what cannot be used counts as no result.
+A check receives the responses of all hosts and returns human-readable lines and a value for --json. It does no I/O and
+never raises because of a host's response. An unusable response counts as no result.
 """
 
 from __future__ import annotations
@@ -15,16 +15,19 @@ from objstore.cli.recon_hosts import Answer, Host, Question, shown_text
 from objstore.cli.recon_numbers import added_up, bytes_shown, number_at, summary
 
 Given = Mapping[Host, Answer]
-"""Answers to one question, of the hosts that gave one."""
+"""The responses to one query, from the hosts that responded."""
 _BAR = 70
 _POLICY_DIGITS = 4
-"""Of an index that a host may name; more is nonsense."""
+"""The maximum number of digits in a policy index that a host reports. Longer indexes are ignored."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What the caller wants to see. local_digests: name of ring file or swift.conf → MD5, as they are here. hosts:
-    asked in all."""
+    """The options that affect how responses are evaluated and shown.
+
+    hosts: The total number of hosts that were queried.
+    local_digests: The MD5 of each local ring file or of swift.conf, by file name.
+    """
 
     kind: str
     hosts: int
@@ -37,7 +40,7 @@ class Wish:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """is_wrong: some host differs from what it should be."""
+    """The outcome of a check. is_wrong means that some host differs from the expected state."""
 
     lines: list[str]
     value: object
@@ -46,7 +49,12 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """name: of its option. path: with {kind}. kinds: servers that can be asked."""
+    """One check.
+
+    name: The name of its command-line option.
+    path: The request path, which may contain {kind}.
+    kinds: The types of server that support the check.
+    """
 
     name: str
     title: str
@@ -59,8 +67,8 @@ class Check:
         return Question(self.path.format(kind=kind), self.method)
 
 
-def _numbers(given: Given, wish: Wish, wanted: Mapping[str, Callable[[object], float | None]]) -> Result:
-    found = {name: summary([read(answer.value) for answer in given.values()]) for name, read in wanted.items()}
+def _numbers(responses: Given, options: Wish, readers: Mapping[str, Callable[[object], float | None]]) -> Result:
+    found = {name: summary([read(response.value) for response in responses.values()]) for name, read in readers.items()}
     return Result(
         [each.line(name) for name, each in found.items()], {name: each.as_json() for name, each in found.items()}
     )
@@ -79,7 +87,7 @@ def async_pending(given: Given, wish: Wish) -> Result:
 
 
 def replication(given: Given, wish: Wish) -> Result:
-    """replication_time is in minutes for objects and in seconds for databases."""
+    """Summarizes replication. Servers report replication_time in minutes for objects and in seconds for databases."""
     unit = "minutes" if wish.kind == "object" else "seconds"
     found = _numbers(
         given,
@@ -91,33 +99,33 @@ def replication(given: Given, wish: Wish) -> Result:
             "replication_attempted": _of("replication_stats", "attempted"),
         },
     )
-    ended = {host: number_at(answer.value, "replication_last") for host, answer in given.items()}
+    ended = {host: number_at(response.value, "replication_last") for host, response in given.items()}
     known = sorted((last_s, host) for host, last_s in ended.items() if last_s)
     if not known:
         return found
     value = {"counts": found.value, "last": {str(host): last_s for last_s, host in known}}
-    said = [("Oldest", known[0]), ("Most recent", known[-1])]
-    lines = [f"{which} completion was {_when(last_s)} by {host}." for which, (last_s, host) in said]
+    reported = [("Oldest", known[0]), ("Most recent", known[-1])]
+    lines = [f"{which} completion was {_when(last_s)} by {host}." for which, (last_s, host) in reported]
     return Result(found.lines + lines, value)
 
 
 def updater(given: Given, wish: Wish) -> Result:
-    wanted = {f"{wish.kind}_updater_sweep": _of(f"{wish.kind}_updater_sweep")}
+    readers = {f"{wish.kind}_updater_sweep": _of(f"{wish.kind}_updater_sweep")}
     if wish.kind == "object":
-        wanted["containers_with_failures"] = _of("object_updater_stats", "failures_account_container_count")
-        wanted["oldest_failure_age"] = _of("object_updater_stats", "failures_oldest_timestamp_age")
-    return _numbers(given, wish, wanted)
+        readers["containers_with_failures"] = _of("object_updater_stats", "failures_account_container_count")
+        readers["oldest_failure_age"] = _of("object_updater_stats", "failures_oldest_timestamp_age")
+    return _numbers(given, wish, readers)
 
 
 def auditor(given: Given, wish: Wish) -> Result:
     if wish.kind != "object":
         names = ("audits_passed", "audits_failed", "auditor_pass_completed", "audits_since")
         return _numbers(given, wish, {f"{wish.kind}_{name}": _of(f"{wish.kind}_{name}") for name in names})
-    wanted: dict[str, Callable[[object], float | None]] = {}
+    readers: dict[str, Callable[[object], float | None]] = {}
     for mode in ("ALL", "ZBF"):
         for name in ("audit_time", "bytes_processed", "passes", "errors", "quarantined"):
-            wanted[f"{mode}_{name}"] = _total_of(f"object_auditor_stats_{mode}", name)
-    return _numbers(given, wish, wanted)
+            readers[f"{mode}_{name}"] = _total_of(f"object_auditor_stats_{mode}", name)
+    return _numbers(given, wish, readers)
 
 
 def expirer(given: Given, wish: Wish) -> Result:
@@ -127,8 +135,8 @@ def expirer(given: Given, wish: Wish) -> Result:
 
 def sharding(given: Given, wish: Wish) -> Result:
     counts = ("attempted", "deferred", "failure", "success")
-    wanted = {f"sharding_{name}": _of("sharding_stats", name) for name in counts}
-    return _numbers(given, wish, {"sharding_time": _of("sharding_time"), **wanted})
+    readers = {f"sharding_{name}": _of("sharding_stats", name) for name in counts}
+    return _numbers(given, wish, {"sharding_time": _of("sharding_time"), **readers})
 
 
 def load(given: Given, wish: Wish) -> Result:
@@ -145,17 +153,17 @@ def driveaudit(given: Given, wish: Wish) -> Result:
 
 
 def quarantined(given: Given, wish: Wish) -> Result:
-    wanted = {f"quarantined_{kind}": _of(kind) for kind in ("accounts", "containers", "objects")}
+    readers = {f"quarantined_{kind}": _of(kind) for kind in ("accounts", "containers", "objects")}
     indexes = {
         index
-        for answer in given.values()
-        if isinstance(answer.value, Mapping) and isinstance(answer.value.get("policies"), Mapping)
-        for index in answer.value["policies"]
+        for response in given.values()
+        if isinstance(response.value, Mapping) and isinstance(response.value.get("policies"), Mapping)
+        for index in response.value["policies"]
         if str(index).isdecimal() and len(str(index)) <= _POLICY_DIGITS
     }
     for index in sorted(indexes, key=int):
-        wanted[f"quarantined_objects_{index}"] = _of("policies", index, "objects")
-    return _numbers(given, wish, wanted)
+        readers[f"quarantined_objects_{index}"] = _of("policies", index, "objects")
+    return _numbers(given, wish, readers)
 
 
 def _rows(value: object) -> list[Mapping[str, object]]:
@@ -164,15 +172,15 @@ def _rows(value: object) -> list[Mapping[str, object]]:
 
 def unmounted(given: Given, wish: Wish) -> Result:
     found = {
-        str(host): [shown_text(row.get("device")) for row in _rows(answer.value)]
-        for host, answer in given.items()
-        if _rows(answer.value)
+        str(host): [shown_text(row.get("device")) for row in _rows(response.value)]
+        for host, response in given.items()
+        if _rows(response.value)
     }
     lines = [f"Not mounted: {device} on {host}" for host, devices in found.items() for device in devices]
     return Result(lines or ["All drives are mounted."], found, bool(found))
 
 
-class _Disk(NamedTuple):
+class _DriveUsage(NamedTuple):
     share: float
     host: str
     device: str
@@ -182,7 +190,7 @@ class _Disk(NamedTuple):
 
 
 def diskusage(given: Given, wish: Wish) -> Result:
-    disks = [disk for host, answer in given.items() for row in _rows(answer.value) if (disk := _disk(host, row))]
+    disks = [disk for host, response in given.items() for row in _rows(response.value) if (disk := _disk(host, row))]
     if not disks:
         return Result(["No hosts returned valid data."], {})
     shares = [disk.share for disk in disks]
@@ -210,14 +218,14 @@ def diskusage(given: Given, wish: Wish) -> Result:
     return Result(lines, value)
 
 
-def _disk(host: Host, row: Mapping[str, object]) -> _Disk | None:
-    """share: as df has it, where what is kept for root counts as neither used nor available."""
+def _disk(host: Host, row: Mapping[str, object]) -> _DriveUsage | None:
+    """Parses one drive's usage. As in df, space that is reserved for root counts as neither used nor available."""
     size, used, avail = (number_at(row, key) for key in ("size", "used", "avail"))
     if not row.get("mounted") or size is None or used is None or avail is None or min(size, used, avail) < 0:
         return None
     if not used + avail:
         return None
-    return _Disk(used / (used + avail), str(host), shown_text(row.get("device")), size, used, avail)
+    return _DriveUsage(used / (used + avail), str(host), shown_text(row.get("device")), size, used, avail)
 
 
 def _distribution(shares: list[float]) -> list[str]:
@@ -231,11 +239,11 @@ def _distribution(shares: list[float]) -> list[str]:
 
 
 def digests(given: Given, wish: Wish) -> Result:
-    """Files of the same name here and there. A host may have others; one that lacks a file of ours differs."""
+    """Compares the hosts' files with the local ones by name. A host may have extra files, but must not lack any."""
     wrong: dict[str, list[str]] = {}
-    for host, answer in given.items():
-        there = answer.value if isinstance(answer.value, Mapping) else {}
-        by_name = {str(path).rpartition("/")[2]: digest for path, digest in there.items()}
+    for host, response in given.items():
+        remote = response.value if isinstance(response.value, Mapping) else {}
+        by_name = {str(path).rpartition("/")[2]: digest for path, digest in remote.items()}
         different = [name for name, digest in wish.local_digests.items() if by_name.get(name) != digest]
         if different:
             wrong[str(host)] = different
@@ -245,33 +253,36 @@ def digests(given: Given, wish: Wish) -> Result:
 
 
 def servers(given: Given, wish: Wish) -> Result:
-    """That a server of the right kind listens there: Server: object-server/…"""
+    """Checks that the right type of server listens at each address, using the Server header (object-server/…)."""
     wrong = {}
-    for host, answer in given.items():
-        said = answer.headers.get("server", "")
-        if not said.startswith(f"{wish.kind}-server/"):
-            wrong[str(host)] = shown_text(said)
-    lines = [f"!! {host}: wrong server type: {said or 'not reported'}" for host, said in wrong.items()]
+    for host, response in given.items():
+        reported = response.headers.get("server", "")
+        if not reported.startswith(f"{wish.kind}-server/"):
+            wrong[str(host)] = shown_text(reported)
+    lines = [f"!! {host}: wrong server type: {reported or 'not reported'}" for host, reported in wrong.items()]
     lines.append(_matched(len(given) - len(wrong), wish))
     return Result(lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong))
 
 
 def ahead_s(answer: Answer, jitter_s: float) -> float | None:
-    """How far a host's clock is ahead of ours, by its answer to /recon/time: 0 when it lies between our readings before
-    and after the question, give or take the jitter. None: it does not tell."""
-    there_s = number_at({"time": answer.value}, "time")
-    if there_s is None:
+    """Returns how far a host's clock is ahead of the local one, from its response to /recon/time.
+
+    The result is 0 if the host's time is between the local times before and after the request, within the jitter. It is
+    None if the response contains no time.
+    """
+    remote_s = number_at({"time": answer.value}, "time")
+    if remote_s is None:
         return None
-    if there_s < answer.begun_s - jitter_s:
-        return there_s - answer.begun_s
-    return there_s - answer.ended_s if there_s > answer.ended_s + jitter_s else 0
+    if remote_s < answer.begun_s - jitter_s:
+        return remote_s - answer.begun_s
+    return remote_s - answer.ended_s if remote_s > answer.ended_s + jitter_s else 0
 
 
 def clocks(given: Given, wish: Wish) -> Result:
-    """Hosts whose clocks are not ours."""
+    """Reports the hosts whose clocks differ from the local clock."""
     ahead: dict[str, float | None] = {}
-    for host, answer in given.items():
-        off_s = ahead_s(answer, wish.jitter_s)
+    for host, response in given.items():
+        off_s = ahead_s(response, wish.jitter_s)
         if off_s != 0:
             ahead[str(host)] = off_s
     lines = [
@@ -284,15 +295,15 @@ def clocks(given: Given, wish: Wish) -> Result:
 
 def versions(given: Given, wish: Wish) -> Result:
     by_version: dict[str, list[str]] = {}
-    for host, answer in given.items():
-        version = answer.value.get("version") if isinstance(answer.value, Mapping) else None
+    for host, response in given.items():
+        version = response.value.get("version") if isinstance(response.value, Mapping) else None
         by_version.setdefault(shown_text(version or "unknown"), []).append(str(host))
     lines = [f"{version}: {len(named)} hosts ({', '.join(named[:5])})" for version, named in sorted(by_version.items())]
     return Result(lines, by_version)
 
 
-def _matched(count: int, wish: Wish) -> str:
-    return f"{count}/{wish.hosts} hosts matched, {wish.hosts - count} error[s] while checking hosts."
+def _matched(count: int, options: Wish) -> str:
+    return f"{count}/{options.hosts} hosts matched, {options.hosts - count} error[s] while checking hosts."
 
 
 def _side(off_s: float) -> str:

@@ -1,7 +1,7 @@
-"""The storage servers of a ring, and one round of questions to all of them at once, with a deadline.
+"""The storage servers of a ring, and concurrent queries to all of them with a deadline.
 
-A host that does not answer, or answers nonsense, costs its own answers only. Answers are somebody else's text: bounded,
-parsed as JSON, and never trusted to have the type one expects.
+A host that does not respond or sends garbage affects only its own results. Responses are untrusted, so their size is
+bounded and the type of the parsed JSON is never assumed.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from objstore.runtime.listen import shown
 
 AT_ONCE = 200
 BODY_MAX = 8 << 20
-"""/recon/mounted of a machine with thousands of mounts stays far below."""
+"""The limit on a response body. /recon/mounted stays far below it even with thousands of mounts."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Host:
-    """A storage server of a ring."""
+    """The address of a storage server in a ring."""
 
     ip: str
     port: int
@@ -43,8 +43,12 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """value: parsed JSON, None for an empty body. problem: why there is none, "" when there is. begun_s, ended_s: our
-    clock when it was asked and when it was answered."""
+    """One host's response to a query.
+
+    value: The parsed JSON, or None if the response is not JSON.
+    problem: The reason why there is no value, or "".
+    begun_s, ended_s: The local times at which the request was sent and the response arrived.
+    """
 
     value: object = None
     problem: str = ""
@@ -57,7 +61,7 @@ Answers = Mapping[Host, Mapping[Question, Answer]]
 
 
 def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = None) -> list[Host]:
-    """Every server of some rings' devices, of one region or zone if asked. Raises RingFileError."""
+    """Returns the servers of all drives in the rings, optionally in one region or zone. Raises RingFileError."""
     return sorted(
         {
             Host(device.ip, device.port)
@@ -69,7 +73,10 @@ def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = N
 
 
 def ask_all(asked: Sequence[Host], questions: Sequence[Question], timeout_s: float) -> Answers:
-    """Every question to every host. timeout_s: for each question; a host that let one pass is not asked any more."""
+    """Sends every query to every host.
+
+    timeout_s applies to each query, and a host that exceeds it gets no further ones.
+    """
     pool = ConnectionPool(idle_per_address=1)
     left = deque(asked)
     found: dict[Host, dict[Question, Answer]] = {}
@@ -77,7 +84,7 @@ def ask_all(asked: Sequence[Host], questions: Sequence[Question], timeout_s: flo
     def work() -> None:
         while left:
             host = left.popleft()
-            found[host] = _ask_host(pool, host, questions, timeout_s)
+            found[host] = _query_host(pool, host, questions, timeout_s)
 
     tasks = [green.spawn(work) for _ in range(min(AT_ONCE, len(asked)))]
     for task in tasks:
@@ -86,42 +93,42 @@ def ask_all(asked: Sequence[Host], questions: Sequence[Question], timeout_s: flo
     return {host: found[host] for host in asked}
 
 
-def _ask_host(
-    pool: ConnectionPool, host: Host, questions: Sequence[Question], timeout_s: float
+def _query_host(
+    pool: ConnectionPool, host: Host, queries: Sequence[Question], timeout_s: float
 ) -> dict[Question, Answer]:
-    answers: dict[Question, Answer] = {}
+    responses: dict[Question, Answer] = {}
     failure = ""
-    for question in questions:
+    for query in queries:
         if failure:
-            answers[question] = Answer(problem=failure)
+            responses[query] = Answer(problem=failure)
             continue
         begun_s = time.time()
         try:
             with green.deadline(timeout_s):
-                answers[question] = _ask(pool, host, question, timeout_s, begun_s)
+                responses[query] = _send_query(pool, host, query, timeout_s, begun_s)
         except (PeerError, green.TimedOut, OSError) as error:
             failure = "did not respond in time" if isinstance(error, green.TimedOut) else str(error)
-            answers[question] = Answer(problem=failure)
+            responses[query] = Answer(problem=failure)
         except ValueError as error:
-            answers[question] = Answer(problem=f"returned an unreadable response ({type(error).__name__})")
-    return answers
+            responses[query] = Answer(problem=f"returned an unreadable response ({type(error).__name__})")
+    return responses
 
 
-def _ask(pool: ConnectionPool, host: Host, question: Question, timeout_s: float, begun_s: float) -> Answer:
+def _send_query(pool: ConnectionPool, host: Host, query: Question, timeout_s: float, begun_s: float) -> Answer:
     headers = [("Host", str(host)), ("User-Agent", "objstore-recon"), ("Content-Length", "0")]
     head, body = request(
-        pool, host.ip, host.port, question.method, question.path, headers,
+        pool, host.ip, host.port, query.method, query.path, headers,
         connect_timeout_s=timeout_s, timeout_s=timeout_s, max_body_bytes=BODY_MAX,
     )  # fmt: skip
     ended_s = time.time()
     if head.status != HTTPStatus.OK:
-        return Answer(problem=f"returned {head.status} for {question.path}")
+        return Answer(problem=f"returned {head.status} for {query.path}")
     is_json = head.headers.get("content-type", "").startswith("application/json")
     return Answer(_parsed(body) if is_json else None, "", head.headers, begun_s, ended_s)
 
 
 def _parsed(body: bytes) -> object:
-    """Raises ValueError."""
+    """Parses a JSON body. Raises ValueError."""
     try:
         return json.loads(body)
     except RecursionError:
@@ -129,5 +136,6 @@ def _parsed(body: bytes) -> object:
 
 
 def shown_text(text: object) -> str:
-    """What a host said, on one line of a terminal: nothing in it can move the cursor."""
+    """Returns text from a host as one printable line of limited length, so that it cannot move the terminal's
+    cursor."""
     return "".join(each if each.isprintable() else "?" for each in str(text))[:200]

@@ -1,4 +1,4 @@
-"""Numbers that hosts gave, summed up as swift-recon's readers know it. Pure."""
+"""Summaries of the numbers that hosts report, in the format of swift-recon. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """Of one number of every host. None for low, high, average: nobody reported one."""
+    """The statistics of one number across all hosts. low, high and average are None if no host reported it."""
 
     low: float | None
     high: float | None
@@ -19,8 +19,8 @@ class Summary:
 
     @property
     def failed_share(self) -> float:
-        asked = self.reported + self.no_result
-        return self.no_result / asked if asked else 0.0
+        queried = self.reported + self.no_result
+        return self.no_result / queried if queried else 0.0
 
     def line(self, name: str) -> str:
         if self.low is None or self.high is None or self.average is None:
@@ -39,15 +39,22 @@ class Summary:
 
 
 def summary(values: Sequence[float | None]) -> Summary:
-    """values: one per host; None where it gave none."""
-    given = [value for value in values if value is not None]
-    if not given:
+    """Summarizes one value per host, where None means that the host reported none."""
+    reported = [value for value in values if value is not None]
+    if not reported:
         return Summary(None, None, None, 0, 0, len(values))
-    return Summary(min(given), max(given), sum(given) / len(given), sum(given), len(given), len(values) - len(given))
+    return Summary(
+        min(reported),
+        max(reported),
+        sum(reported) / len(reported),
+        sum(reported),
+        len(reported),
+        len(values) - len(reported),
+    )
 
 
 def number_at(value: object, *keys: str) -> float | None:
-    """A number inside a host's answer; None when it is missing or not a number."""
+    """Returns the number at a path of keys in a response, or None if it is missing or not a number."""
     for key in keys:
         if not isinstance(value, Mapping):
             return None
@@ -58,7 +65,7 @@ def number_at(value: object, *keys: str) -> float | None:
 
 
 def added_up(value: object, key: str) -> float | None:
-    """A number of an auditor's stats; they may be one object, or one for each of its disks or processes."""
+    """Returns an auditor statistic. If the statistics are broken down by drive or process, the parts are added."""
     here = number_at(value, key)
     if here is not None or not isinstance(value, Mapping):
         return here

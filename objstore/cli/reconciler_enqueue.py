@@ -1,7 +1,7 @@
-"""objstore-reconciler-enqueue: have the container reconciler look at one object, as the container replicator would.
+"""objstore-reconciler-enqueue: queues one object for the container reconciler, as the container replicator would.
 
-Writes one row of the queue .misplaced_objects to the container servers that keep it. For an object that an operator
-knows to lie in the wrong storage policy while its row was queued long ago, or never.
+The command writes one row of the queue .misplaced_objects to its container servers. It is for an object that an
+operator knows to be in the wrong storage policy, and whose row was queued long ago or never.
 """
 
 from __future__ import annotations
@@ -83,24 +83,24 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     replies = rows.add(
         ContainerUpdate("PUT", QUEUE_ACCOUNT, queue, name, QUEUE_POLICY, queued_at, 0, content_type, at.internal)
     )
-    if 2 * _taken(replies, terminal) <= len(replies):
+    if 2 * _count_accepted(replies, terminal) <= len(replies):
         terminal.complain(f"{name}: not queued by a majority of its servers")
         return FAILED
     terminal.say(f"{QUEUE_ACCOUNT}/{queue}/{name}: queued")
     return OK
 
 
-def _taken(replies: Iterable[Reply | NodeFailure], terminal: Terminal) -> int:
-    """How many servers have stored the entry; complains of the others."""
-    taken = 0
+def _count_accepted(replies: Iterable[Reply | NodeFailure], terminal: Terminal) -> int:
+    """Returns the number of servers that stored the entry, and reports the failures of the others."""
+    accepted = 0
     for reply in replies:
         if not isinstance(reply, Reply):
             terminal.complain(reply.reason)
         elif not reply.is_success:
             terminal.complain(f"{name_of(reply.node)}: {reply.status}")
         else:
-            taken += 1
-    return taken
+            accepted += 1
+    return accepted
 
 
 def _index(text: str) -> int:

@@ -1,7 +1,7 @@
-"""objstore-reload PID: have a server or daemon read its configuration again, safely (B5.3).
+"""objstore-reload PID: safely reloads the configuration of a server or daemon.
 
-The configuration is checked first: with a wrong one nothing is signalled. Then SIGHUP, and a wait until every process
-that served before has ended and others serve in its place. No request is dropped meanwhile.
+The command checks the configuration first and sends no signal if it is invalid. It then sends SIGHUP and waits until
+new workers have replaced all old ones. No request is dropped.
 """
 
 from __future__ import annotations
@@ -69,7 +69,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _is_server(process: OurProcess) -> bool:
-    """Whether it stands above its workers, and belongs to no cluster of `objstore up`."""
+    """Returns whether the process is the parent of a server's or daemon's workers and was not started by `objstore
+    up`."""
     words = process.title.split(" ", 3)
     is_known = process.role in (*ROLE_PORTS, *daemon_names())
     if not is_known or len(words) != 4 or words[0] != TITLE or words[2] != "-":

@@ -1,4 +1,4 @@
-"""What the commands for users have in common: an account while they run, places as arguments, names as lines."""
+"""Shared code of the object commands: the account's session, the parsing of locations and the formatting of names."""
 
 from __future__ import annotations
 
@@ -17,9 +17,12 @@ _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069
 
 
 def with_account(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[Account], int]) -> int:
-    """Log in when it is needed, run, close. Raises CommandError for what the cluster or the network says."""
+    """Calls `run` with the account and closes the session afterwards.
+
+    Cluster and network errors become CommandError.
+    """
     if isinstance(terminal.stdout, io.TextIOWrapper):
-        # Names are any text, and a terminal of another encoding than UTF-8 is no reason to end in the middle.
+        # Names can contain any character, so a terminal that does not use UTF-8 must not abort the command.
         terminal.stdout.reconfigure(errors="backslashreplace")
     account = account_of(arguments, terminal)
     try:
@@ -33,7 +36,7 @@ def with_account(arguments: argparse.Namespace, terminal: Terminal, run: Callabl
 
 
 def place(text: str) -> Place:
-    """A type for argparse."""
+    """Parses a container or object location, as an argparse type."""
     try:
         return parse(text)
     except ValueError as error:
@@ -41,18 +44,18 @@ def place(text: str) -> Place:
 
 
 def nothing_there(where: Place) -> str:
-    """What to say of a place that does not exist, or that is hidden from this user."""
+    """Returns the message for a location that does not exist or is hidden from this user."""
     kind = "object" if where.name else "container" if where.container else "account"
     return f"{printable(str(where))}: there is no such {kind}"
 
 
 def printable(text: str) -> str:
-    """A name as part of a line: what ends lines, moves the cursor or turns the direction of writing is escaped."""
+    """Escapes characters that would end a line, move the cursor or change the writing direction."""
     return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode("ascii"), text)
 
 
 def size_shown(count: int, is_human: bool) -> str:
-    """Bytes; is_human: of 1024 upwards with a unit, in at most six characters."""
+    """Formats a byte count. With is_human, counts of 1024 or more get a unit and use at most six characters."""
     if not is_human or count < 1024:
         return str(count)
     size = float(count)

@@ -1,8 +1,8 @@
-"""What every replica of an account, container or object says of it: for tools that compare them.
+"""Direct queries to every replica of an account, container or object, for tools that compare replicas.
 
-Listings are read page by page from all replicas at once and merged by name, so that a container of any size needs the
-memory of one page each. A replica that does not answer, or breaks off, is left out from there on and named: that it
-lacks a row would prove nothing.
+Listings are read from all replicas page by page and merged by name, so a container of any size needs memory for only
+one page per replica. A replica that does not respond or fails midway is reported and then excluded, because its missing
+rows would prove nothing.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ from objstore.wire.object_change import REPLICATION
 from objstore.wire.request import OF_A_DAEMON, of_policy
 
 PAGE_ROWS = 250
-"""As many as NodeClient takes in one answer however long the names are."""
+"""The number of rows that fit within NodeClient's response limit even with the longest names."""
 CONNECT_TIMEOUT_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A row of one replica's listing. etag: of an object, as listed; "" for a container."""
+    """A row of one replica's listing. `etag` is the listed ETag of an object, or "" for a container."""
 
     name: str
     etag: str
@@ -39,7 +39,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a node said. status: 0 when it said nothing that could be read in time; problem: then why."""
+    """A replica's response. If no valid response arrived in time, `status` is 0 and `problem` gives the reason."""
 
     node: Node
     status: int = 0
@@ -54,7 +54,7 @@ class Answer:
 
 @dataclass(slots=True)
 class Problem:
-    """where: node and device, "" for all of them."""
+    """A problem with a path. `where` names the server and the drive, or is "" if it concerns all replicas."""
 
     path: str
     where: str
@@ -63,8 +63,15 @@ class Problem:
 
 @dataclass(slots=True)
 class Survey:
-    """Asks; problems: everything found so far. A server that did not answer, nor when asked `retries` times more, is
-    not asked again: each question to it would cost that time. retried: how often one was asked once more."""
+    """A client that queries replicas and collects the problems that it finds.
+
+    A server that fails to respond to a request and to all retries is skipped from then on, because every further
+    request would cost the same timeouts.
+
+    retries: The number of times that a request without a response is repeated.
+    retried: The number of retries so far.
+    problems: The problems found so far.
+    """
 
     cluster: Cluster
     client: NodeClient
@@ -73,10 +80,10 @@ class Survey:
     retried: int = 0
     problems: list[Problem] = field(default_factory=list)
     _rings: dict[str, Ring] = field(default_factory=dict)
-    _silent: set[tuple[str, int]] = field(default_factory=set)
+    _unresponsive: set[tuple[str, int]] = field(default_factory=set)
 
     def ring(self, name: str) -> Ring:
-        """account, container, object, object-1 … Raises RingFileError."""
+        """Returns a ring by name, such as account, container, object or object-1. Raises RingFileError."""
         if name not in self._rings:
             self._rings[name] = load(self.cluster.swift_dir / f"{name}.ring.gz")
         return self._rings[name]
@@ -84,7 +91,7 @@ class Survey:
     def ask(
         self, names: tuple[str, ...], method: str, query: str = "", *, policy_index: int = 0, only: Sequence[Node] = ()
     ) -> list[Answer]:
-        """Of every primary of the partition (or `only` those). Raises RingFileError."""
+        """Sends a request to all primaries of the partition, or to those in `only`. Raises RingFileError."""
         kind = ("account", "container", "object")[len(names) - 1]
         ring = self.ring(policy_directory(kind, policy_index) if kind == "object" else kind)
         partition = ring.partition(self.cluster.secrets.digest(*names))
@@ -92,41 +99,41 @@ class Survey:
         if kind == "object":
             headers.append(of_policy(policy_index))
         path = quoted(f"/{partition}/{'/'.join(names)}") + query
-        asked = only or ring.primaries(partition)
-        responsive = [node for node in asked if node.replication_address not in self._silent]
-        answers = self._asked(responsive, method, path, headers)
+        targets = only or ring.primaries(partition)
+        responsive = [node for node in targets if node.replication_address not in self._unresponsive]
+        responses = self._send(responsive, method, path, headers)
         for _ in range(self.retries):
-            again = [node for node, answer in answers.items() if not answer.status]
+            again = [node for node, response in responses.items() if not response.status]
             self.retried += len(again)
-            answers |= self._asked(again, method, path, headers)
-        self._silent |= {node.replication_address for node, answer in answers.items() if not answer.status}
+            responses |= self._send(again, method, path, headers)
+        self._unresponsive |= {node.replication_address for node, response in responses.items() if not response.status}
         return [
-            answers.get(node)
+            responses.get(node)
             or Answer(node, problem="skipped, because the server did not respond to an earlier request")
-            for node in asked
+            for node in targets
         ]
 
-    def _asked(
+    def _send(
         self, nodes: Sequence[Node], method: str, path: str, headers: Sequence[tuple[str, str]]
     ) -> dict[Node, Answer]:
         replies = self.client.ask_all(nodes, method, path, headers)
-        return {node: _answer(node, reply) for node, reply in zip(nodes, replies, strict=True)}
+        return {node: _to_response(node, reply) for node, reply in zip(nodes, replies, strict=True)}
 
     def found(self, names: tuple[str, ...], replies: Sequence[Answer]) -> list[Answer]:
-        """The replies of replicas that are there; of the others a problem is noted."""
-        there = []
+        """Returns the successful responses and records a problem for each of the others."""
+        present = []
         for reply in replies:
             if reply.is_success:
-                there.append(reply)
+                present.append(reply)
             else:
-                self.note(names, reply.node, reply.problem or _said(reply.status))
-        return there
+                self.note(names, reply.node, reply.problem or _describe_status(reply.status))
+        return present
 
     def note(self, names: tuple[str, ...], node: Node | None, text: str) -> None:
         self.problems.append(Problem("/".join(names), where(node) if node is not None else "", text))
 
     def rows(self, names: tuple[str, ...]) -> Iterator[tuple[str, Mapping[Node, Row], list[Node]]]:
-        """(name, who lists it, whom to compare with: those that still answer) in the order of names."""
+        """Yields (name, its row on each replica that lists it, all replicas that still respond), sorted by name."""
         listings = {
             reply.node: _Listing(self, names, reply.node) for reply in self.found(names, self.ask(names, "HEAD"))
         }
@@ -136,18 +143,18 @@ class Survey:
             heads = {node: row for node, listing in listings.items() if (row := listing.peek()) is not None}
             broken = [node for node, listing in listings.items() if listing.is_broken]
             if broken:
-                continue  # Whom a page broke off for is not compared any more, not even for this name.
+                continue  # A replica whose page failed is excluded at once, even for this name.
             if not heads:
                 return
             name = min(row.name for row in heads.values())
-            mine = {node: row for node, row in heads.items() if row.name == name}
-            for node in mine:
+            listed_by = {node: row for node, row in heads.items() if row.name == name}
+            for node in listed_by:
                 listings[node].take()
-            yield name, mine, list(listings)
+            yield name, listed_by, list(listings)
 
 
 class _Listing:
-    """One replica's rows, a page at a time."""
+    """A reader of one replica's listing that holds one page at a time."""
 
     def __init__(self, survey: Survey, names: tuple[str, ...], node: Node) -> None:
         self._survey = survey
@@ -156,12 +163,12 @@ class _Listing:
         self._page: list[Row] = []
         self._next = 0
         self._marker = ""
-        self._is_over = False
+        self._is_exhausted = False
         self.is_broken = False
 
     def peek(self) -> Row | None:
-        """The next row; None at the end, or when it breaks off."""
-        if self._next == len(self._page) and not self._is_over:
+        """Returns the next row, or None at the end of the listing or after a failure."""
+        if self._next == len(self._page) and not self._is_exhausted:
             self._read_page()
         return self._page[self._next] if self._next < len(self._page) else None
 
@@ -174,31 +181,33 @@ class _Listing:
         (reply,) = self._survey.ask(self._names, "GET", query, only=[self._node])
         self._page, self._next = [], 0
         if reply.status == HTTPStatus.NO_CONTENT:
-            self._is_over = True
+            self._is_exhausted = True
             return
         rows = _rows(reply.body) if reply.is_success else None
         if rows is None or any(row.name <= self._marker for row in rows):
             self._broken(
                 reply.problem
-                or (_said(reply.status) if not reply.is_success else "the listing is invalid or out of order")
+                or (
+                    _describe_status(reply.status) if not reply.is_success else "the listing is invalid or out of order"
+                )
             )
             return
         self._page = rows
-        self._is_over = not rows
+        self._is_exhausted = not rows
         if rows:
             self._marker = rows[-1].name
 
     def _broken(self, why: str) -> None:
-        self.is_broken = self._is_over = True
+        self.is_broken = self._is_exhausted = True
         self._survey.note(self._names, self._node, f"the listing failed after {self._marker!r}: {why}")
 
 
 def tool_client(agent: str, answer_timeout_s: float) -> NodeClient:
-    """The client by which tools ask storage servers directly. One per process."""
+    """Returns the client with which tools query storage servers directly. A process needs only one."""
     return NodeClient(agent, Timeouts(CONNECT_TIMEOUT_S, answer_timeout_s), headers=OF_A_DAEMON)
 
 
-def _answer(node: Node, reply: Reply | NodeFailure) -> Answer:
+def _to_response(node: Node, reply: Reply | NodeFailure) -> Answer:
     if isinstance(reply, NodeFailure):
         return Answer(node, problem=reply.reason)
     return Answer(node, reply.status, reply.headers, reply.body)
@@ -210,7 +219,7 @@ def where(node: Node) -> str:
 
 
 def _rows(body: bytes) -> list[Row] | None:
-    """None for what is not a listing: it is a peer's text."""
+    """Parses a listing from a peer. Returns None if the body is not a valid listing."""
     try:
         items = json.loads(body)
         return [Row(str(item["name"]), str(item.get("hash", ""))) for item in items]
@@ -218,5 +227,5 @@ def _rows(body: bytes) -> list[Row] | None:
         return None
 
 
-def _said(status: int) -> str:
+def _describe_status(status: int) -> str:
     return {404: "missing", 507: "the drive is not mounted"}.get(status, f"the server returned {status}")

@@ -1,4 +1,4 @@
-"""objstore ring status|continue|pause|resume|push|rebuild DIR: the rings of a cluster as a whole."""
+"""objstore ring status|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
 
 from __future__ import annotations
 
@@ -54,10 +54,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if arguments.action in _BY_HAND:
+    if arguments.action in _LOCAL_ACTIONS:
         rings = Rings(existing(arguments))
         with said():
-            return _BY_HAND[arguments.action](rings, arguments, terminal)
+            return _LOCAL_ACTIONS[arguments.action](rings, arguments, terminal)
     if arguments.action == "status":
         return _status(arguments, terminal)
     if arguments.action == "continue":
@@ -94,14 +94,14 @@ def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
 
 
 def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:
-    # Without builders here nobody knows how long partitions have to stay.
+    # Only the builders record how long partitions must wait, and they may be on another node.
     is_known = all(fact["waiting"] is not None for fact in facts)
     when = f"; possible in {waiting_text(max(fact['wait_s'] for fact in facts))}" if is_known else ""
     return f"drained drives still have partitions to move{when}: objstore ring continue {where}"
 
 
 def _row(fact: Mapping[str, Any]) -> dict[str, object]:
-    """fact: a RingFact as JSON."""
+    """Formats a RingSummary, given as JSON, as a table row."""
     return {
         "ring": fact["ring"],
         "version": "-" if fact["version"] is None else str(fact["version"]),
@@ -116,7 +116,7 @@ def _row(fact: Mapping[str, Any]) -> dict[str, object]:
 
 
 def _node_row(node: Mapping[str, Any]) -> dict[str, object]:
-    """node: a NodeFact as JSON."""
+    """Formats a node's ring state, given as JSON, as a table row."""
     return {
         "node": node["name"],
         "address": node["ip"],
@@ -126,7 +126,7 @@ def _node_row(node: Mapping[str, Any]) -> dict[str, object]:
 
 
 def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """Nobody is asked about a step that moves nothing."""
+    """Runs the next step of a change. A step that moves nothing needs no confirmation."""
     with change_of(ChangeRequest("continue"), arguments, terminal) as change:
         plan = change.plan().plan
         if plan.refusals or plan.moves or plan.released:
@@ -145,12 +145,12 @@ def _pause(arguments: argparse.Namespace, terminal: Terminal, *, is_paused: bool
     if is_paused:
         terminal.say(f"further steps are paused; resume them with: objstore ring resume {where}")
     else:
-        terminal.say("further steps start automatically when replication has caught up")
+        terminal.say("further steps start automatically when replication has finished")
     return OK
 
 
 def _push(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """Take over what was done by hand; the rings of one directory need no carrying."""
+    """Adopts manual edits to the rings. A single-machine cluster needs no distribution afterwards."""
     if rings.client is not None:
         return _push_to_nodes(rings, rings.client, arguments, terminal)
     with said():
@@ -172,11 +172,16 @@ def _note(rings: Rings, terminal: Terminal, *words: str) -> None:
 
 
 def _push_to_nodes(rings: Rings, client: HolderClient, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """Have the holder bring its rings everywhere, over files that came by hand only when that is wanted. Fails when a
-    node has others then. Raises CommandError when the holder's own came by hand."""
+    """Has the ring coordinator send its rings to all nodes, and fails if a node has different rings afterwards.
+
+    Manually installed rings are replaced only after confirmation. Raises CommandError if the coordinator's own rings
+    were installed manually.
+    """
     with said():
         facts = client.push(is_forced=False)
-    replaced = [f"{node.name}: {', '.join(names)}" for node in facts.nodes if (names := _by_hand(node, facts))]
+    replaced = [
+        f"{node.name}: {', '.join(names)}" for node in facts.nodes if (names := _manually_installed(node, facts))
+    ]
     if facts.foreign:
         raise CommandError(*(f"nothing was pushed: {facts.holder}: {text}" for text in facts.foreign), code=FAILED)
     if replaced and not arguments.json:
@@ -196,15 +201,15 @@ def _push_to_nodes(rings: Rings, client: HolderClient, arguments: argparse.Names
         with said():
             facts = client.push(is_forced=True)
     _note(rings, terminal, "push")
-    return _say_pushed(facts, arguments.json, terminal)
+    return _print_push_result(facts, arguments.json, terminal)
 
 
-def _by_hand(node: NodeFact, facts: ClusterFacts) -> list[str]:
-    """Rings of a node that somebody put there and that are not the holder's."""
+def _manually_installed(node: NodeFact, facts: ClusterFacts) -> list[str]:
+    """Returns the names of the rings that were installed manually on a node and differ from the ring coordinator's."""
     return [name for name in node.rings.foreign if node.rings.digests.get(name) != facts.digests.get(name)]
 
 
-def _say_pushed(facts: ClusterFacts, as_json: bool, terminal: Terminal) -> int:
+def _print_push_result(facts: ClusterFacts, as_json: bool, terminal: Terminal) -> int:
     behind = {name for name, _ in differing(facts)} | {node.name for node in facts.nodes if node.problem}
     if as_json:
         terminal.say(json.dumps(facts.to_json(), indent=2))
@@ -245,5 +250,8 @@ def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) ->
     return OK
 
 
-_BY_HAND: Mapping[str, Callable[[Rings, argparse.Namespace, Terminal], int]] = {"push": _push, "rebuild": _rebuild}
-"""Actions about files that somebody has changed on a node."""
+_LOCAL_ACTIONS: Mapping[str, Callable[[Rings, argparse.Namespace, Terminal], int]] = {
+    "push": _push,
+    "rebuild": _rebuild,
+}
+"""The actions that deal with manually changed files. They require a node's directory."""

@@ -1,7 +1,9 @@
-"""objstore-ring-builder: make and change rings. One builder file, one command; everything or nothing is saved.
+"""objstore-ring-builder: creates and changes rings. Each run applies one command to one builder file, atomically.
 
-The commands about devices are in ring_builder_devices, those that only look in ring_builder_views; here are the ones
-that make builders and rings. Exit codes: 0 done, 1 done with a warning or nothing to do, 2 error.
+This module has the commands that create builders and rings. The device commands are in cli/ring_builder_devices.py, and
+the read-only commands are in cli/ring_builder_views.py.
+
+Exit codes: 0 success; 1 success with a warning, or nothing to do; 2 error.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from objstore.ring.fileformat import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.fs import Fs
 
-_GAIN_PERCENT = 1.0  # A rebalance that brings less is not worth the traffic of pushing a ring.
+_GAIN_PERCENT = 1.0  # A smaller gain is not worth the traffic that a new ring causes.
 _NOTE_PERCENT = 5.0
 _DASHED_ADDRESS = re.compile(r"-(\d+\.\d+\.\d+\.\d+|\[)")
 
@@ -38,13 +40,16 @@ def main(
     environ: Mapping[str, str] | None = None,
     stdin: TextIO | None = None,
 ) -> int:
-    """argv: without the program's name. environ: not used; every command takes it."""
+    """Runs the command and returns the exit code.
+
+    argv excludes the program name, and environ is accepted but unused.
+    """
     argv = sys.argv[1:] if argv is None else argv
     stdin, stdout, stderr = stdin or sys.stdin, stdout or sys.stdout, stderr or sys.stderr
     try:
         with contextlib.redirect_stdout(stdout), contextlib.redirect_stderr(stderr):
             arguments = make_parser().parse_args(_plain_arguments(argv))
-    except SystemExit as end:  # argparse has printed help (0) or what is wrong (2).
+    except SystemExit as end:  # argparse has printed the help (0) or a usage error (2).
         return EXIT_ERROR if end.code else EXIT_OK
     files = RingFiles.of(arguments.builder_file, Fs(), SystemClock())
     session = Session(arguments, files, stdin, stdout, stderr)
@@ -63,14 +68,14 @@ def main(
 
 
 def _run(command: str, session: Session, files: RingFiles) -> int:
-    if command in _LOOKING:
-        return _LOOKING[command](session)
+    if command in _READ_ONLY:
+        return _READ_ONLY[command](session)
     with files.locked():
-        return _CHANGING[command](session)
+        return _MUTATING[command](session)
 
 
 def _plain_arguments(argv: Sequence[str]) -> list[str]:
-    """argv as argparse takes it: with the command that is meant when there is none, no search like an option."""
+    """Prepares argv for argparse: inserts the default command, and removes the leading dash from address searches."""
     plain = [word[1:] if _DASHED_ADDRESS.match(word) else word for word in argv]
     words = [word for word in plain if not word.startswith("-")]
     if len(words) == 1 and not {"-h", "--help"}.intersection(plain):
@@ -98,26 +103,26 @@ def _rebalance(session: Session) -> int:
     if arguments.json:
         session.say_json(_report_dict(report, builder, is_saved=is_changed and (is_worth_it or arguments.force)))
     if not is_changed:
-        _say(session, _reason_for_nothing(session, builder, report))
+        _print_text(session, _unchanged_reason(session, builder, report))
         return EXIT_WARNING
     if not is_worth_it and not arguments.force:
-        _say(
+        _print_text(
             session, f"Not saved: balance and dispersion change by less than {_GAIN_PERCENT:g} %. Use --force to save."
         )
         return EXIT_WARNING
     files.save(builder)
     files.save_ring(builder)
     files.back_up(files.builder, files.ring)
-    _say(
+    _print_text(
         session,
         f"Reassigned {report.changed_partitions} ({100 * report.changed_partitions / builder.partition_count:.2f}%) "
         f"partitions. Balance is now {report.balance:.2f}. Dispersion is now {report.dispersion:.2f}",
     )
     if arguments.debug:
-        _say(session, f"version {version} -> {builder.version}; {_details(report)}")
+        _print_text(session, f"version {version} -> {builder.version}; {_details(report)}")
     notes = _notes(builder, report)
     for note in notes:
-        _say(session, f"NOTE: {note}")
+        _print_text(session, f"NOTE: {note}")
     return EXIT_WARNING if notes else EXIT_OK
 
 
@@ -129,8 +134,8 @@ def _details(report: RebalanceReport) -> str:
     )
 
 
-def _say(session: Session, text: str) -> None:
-    """Say it to people; with --json the report has it."""
+def _print_text(session: Session, text: str) -> None:
+    """Prints a line, except with --json, where the report has the same information."""
     if not session.arguments.json:
         session.say(text)
 
@@ -145,7 +150,7 @@ def _is_worth_it(report: RebalanceReport, builder: RingBuilder) -> bool:
     )
 
 
-def _reason_for_nothing(session: Session, builder: RingBuilder, report: RebalanceReport) -> str:
+def _unchanged_reason(session: Session, builder: RingBuilder, report: RebalanceReport) -> str:
     wait_s = builder.seconds_until_moves(session.files.now_s())
     if wait_s and (report.misplaced_count or report.surplus_count):
         return (
@@ -158,7 +163,7 @@ def _reason_for_nothing(session: Session, builder: RingBuilder, report: Rebalanc
 
 
 def _notes(builder: RingBuilder, report: RebalanceReport) -> list[str]:
-    """Hints on what the operator should do next."""
+    """Returns hints on what the operator should do next."""
     notes = []
     if report.misplaced_count or report.surplus_count:
         notes.append(
@@ -261,14 +266,14 @@ def _write_builder(session: Session) -> int:
 
 
 Command = Callable[[Session], int]
-_LOOKING: dict[str, Command] = {
+_READ_ONLY: dict[str, Command] = {
     "show": views.show,
     "search": devices.search,
     "list_parts": devices.list_parts,
     "validate": views.validate,
     "version": views.version,
 }
-_CHANGING: dict[str, Command] = {
+_MUTATING: dict[str, Command] = {
     "create": _create,
     "add": devices.add,
     "set_weight": devices.set_weight,

@@ -1,4 +1,4 @@
-"""Commands of objstore-ring-builder about devices: add, search, list_parts, set_weight, set_region, set_zone, set_info,
+"""The device commands of objstore-ring-builder: add, search, list_parts, set_weight, set_region, set_zone, set_info and
 remove."""
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def list_parts(session: Session) -> int:
         for partition, device in enumerate(row):
             if device in wanted:
                 matches[partition] = matches.get(partition, 0) + 1
-    # Those with most of their replicas on these devices first: they are in danger when the devices go.
+    # Partitions with the most replicas on these devices come first, because losing the devices endangers them most.
     ordered = sorted(matches.items(), key=lambda item: (-item[1], item[0]))
     if session.arguments.json:
         session.say_json({"partitions": [{"partition": number, "matches": count} for number, count in ordered]})
@@ -86,7 +86,11 @@ def set_zone(session: Session) -> int:
 
 
 def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
-    """pairs of <search> <value>; or search options, and the value as the only argument (or as the option itself)."""
+    """Changes one field of the matching devices.
+
+    The arguments are either pairs of <search> <value>, or search options with the value as the only positional argument
+    or as the field's own option.
+    """
     builder = session.files.load()
     options = _device_options(session)
     pairs: list[tuple[list[DeviceSearch], Any]]
@@ -151,7 +155,7 @@ def remove(session: Session) -> int:
 
 
 def _device_options(session: Session) -> dict[str, Any]:
-    """--id, --ip … as far as given. Any: int, str or float, by option."""
+    """Returns the device options that were given, such as --id and --ip. A value is an int, a str or a float."""
     return {
         name: value
         for _, name, _ in DEVICE_OPTIONS
@@ -214,7 +218,10 @@ def _found(session: Session, builder: RingBuilder, searches: Sequence[DeviceSear
 
 
 def _confirm(session: Session, devices: Sequence[Device], what: str) -> None:
-    """Several matches are changed only when the operator says so."""
+    """Prompts for confirmation if more than one device matches.
+
+    Raises RingBuilderCommandError if the operator declines.
+    """
     if len(devices) == 1 or session.arguments.yes:
         return
     session.say("More than one device matches:")

@@ -1,6 +1,6 @@
-"""The files of objstore-ring-builder: a builder, its ring beside it, and copies of both in backups/.
+"""The files of objstore-ring-builder: a builder, the ring next to it, and copies of both in backups/.
 
-One command at a time works in a directory: it holds the directory's .lock, as Swift's tool does.
+A command that changes files holds the directory's .lock, as Swift's tool does, so only one runs at a time.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ _RING_SUFFIX = ".ring.gz"
 
 @dataclass(frozen=True, slots=True)
 class RingFiles:
-    """builder and ring: paths. fs and clock: the seams through which they are written and dated."""
+    """The paths of a builder and its ring, with the file system and the clock that are used to write and timestamp
+    them."""
 
     builder: Path
     ring: Path
@@ -32,7 +33,7 @@ class RingFiles:
 
     @classmethod
     def of(cls, name: str, fs: Fs, clock: Clock) -> RingFiles:
-        """name: of the builder, or of the ring beside it."""
+        """Returns the pair of files, given the name of either the builder or the ring."""
         path = Path(name)
         if path.name.endswith(_RING_SUFFIX):
             return cls(path.with_name(path.name.removesuffix(_RING_SUFFIX) + _BUILDER_SUFFIX), path, fs, clock)
@@ -41,7 +42,7 @@ class RingFiles:
 
     @contextmanager
     def locked(self) -> Iterator[None]:
-        """Raises LockTimeout; OSError when there is no such directory."""
+        """Holds the directory's lock. Raises LockTimeout, or OSError if the directory does not exist."""
         with self.fs.lock(str(self.builder.parent / ".lock"), _LOCK_TIMEOUT_S):
             yield
 
@@ -55,20 +56,20 @@ class RingFiles:
         save_builder(builder, self.builder, self.fs)
 
     def save_ring(self, builder: RingBuilder, format_version: int | None = None, id_bytes: int = 2) -> None:
-        """format_version: None for the oldest that can hold the ring, so that every release reads it."""
+        """Writes the ring. Without format_version, the oldest format that can hold it is used, for compatibility."""
         if format_version is None:
             format_version, id_bytes = (1, 2) if builder.id_bytes == 2 else (2, builder.id_bytes)
         save(builder.to_ring(), self.ring, format_version, id_bytes=id_bytes, fs=self.fs)
 
     def back_up(self, *paths: Path) -> None:
-        """Copies of files as they are now: backups/<unix time>.<name>."""
+        """Copies the files to backups/<unix time>.<name>."""
         directory = self.builder.parent.absolute() / "backups"
         self.fs.make_directories(str(directory))
         for path in paths:
             self.fs.replace_file(str(directory / f"{self.now_s()}.{path.name}"), path.read_bytes())
 
     def ring_state(self, builder: RingBuilder) -> str:
-        """Whether the ring is what the builder would write: up-to-date, obsolete, not found or unreadable."""
+        """Compares the ring file with the builder and returns "up-to-date", "obsolete", "not found" or "unreadable"."""
         if not self.ring.exists():
             return "not found"
         try:

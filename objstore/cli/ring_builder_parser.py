@@ -1,4 +1,4 @@
-"""Arguments of objstore-ring-builder: its commands, each with an example in --help."""
+"""The argument parser of objstore-ring-builder. Each command has an example in its --help."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ _SEARCHED = frozenset({"search", "list_parts", "set_weight", "set_region", "set_
 _CONFIRMED = frozenset({"set_weight", "set_region", "set_zone", "set_info", "remove"})
 _TABLES = frozenset({"show", "search", "list_parts", "rebalance", "validate", "dispersion", "version"})
 
-# option, field of Device, type
+# Each entry is (option, field of Device, type).
 DEVICE_OPTIONS = (
     ("--id", "id", int),
     ("--region", "region", int),

@@ -1,4 +1,4 @@
-"""What every command of objstore-ring-builder gets: its arguments, the files, where to print and whom to ask."""
+"""The context that every objstore-ring-builder command receives: its arguments, its files and the standard streams."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ EXIT_ERROR = 2
 
 
 class CommandError(Exception):
-    """Ends a command with exit code 2; nothing has been changed. The text is for the operator."""
+    """An error that ends a command with exit code 2 before anything is changed.
+
+    The message is shown to the operator.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,19 +38,19 @@ class Session:
         print(text, file=self.stderr)
 
     def say_json(self, value: Any) -> None:
-        """value: of plain lists, dicts, texts and numbers."""
+        """Prints a value that consists of lists, dicts, strings and numbers as JSON."""
         json.dump(value, self.stdout, indent=2)
         self.stdout.write("\n")
 
     def confirm(self, question: str) -> bool:
-        """Ask; anything but yes, and the end of input, is no."""
+        """Prompts for confirmation. Any input other than yes, including end of input, means no."""
         self.stdout.write(f"{question} (y/N) ")
         self.stdout.flush()
         return says_yes(self.stdin)
 
 
 def table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Columns as wide as they need; all but the first right-aligned."""
+    """Formats a table with fitted columns. All columns but the first are right-aligned."""
     widths = [max(map(len, column)) for column in zip(headings, *rows, strict=True)]
     lines = []
     for row in (headings, *rows):

@@ -1,4 +1,4 @@
-"""Commands of objstore-ring-builder that only look: show, validate, dispersion, version (and the device table)."""
+"""The reporting commands of objstore-ring-builder (show, validate, dispersion and version) and the device table."""
 
 from __future__ import annotations
 
@@ -60,7 +60,10 @@ def _summary(session: Session, builder: RingBuilder) -> dict[str, Any]:
 
 
 def device_dicts(builder: RingBuilder, devices: Iterable[Device]) -> list[dict[str, Any]]:
-    """Devices with what the ring gives them. Any: values are int, float, str or bool."""
+    """Returns each device's fields with its partition count and balance.
+
+    A value is an int, a float, a str or a bool.
+    """
     counts, per_weight = builder.part_counts(), builder.parts_per_weight()
     return [
         fields_of(device)
@@ -107,7 +110,7 @@ def device_table(builder: RingBuilder, devices: Iterable[Device]) -> str:
 
 
 def validate(session: Session) -> int:
-    """Loading has checked most already; what is left are the rules between table and settings."""
+    """Checks that the assignment table is consistent with the settings. Loading the builder has checked the rest."""
     builder = session.files.load()
     errors, warnings = _findings(builder)
     if session.arguments.json:
@@ -178,7 +181,11 @@ def dispersion(session: Session) -> int:
 
 @dataclass(frozen=True, slots=True)
 class _Dispersion:
-    """percent: of the partitions that have too many replicas in one tier. worst: the tier with most of them."""
+    """The summary of a dispersion report.
+
+    percent: The share of partitions that have too many replicas in one tier.
+    worst: The tier with the highest share of such partitions.
+    """
 
     percent: float
     balance: float
@@ -241,7 +248,7 @@ def version(session: Session) -> int:
 
 
 def tier_text(tier: tuple[object, ...]) -> str:
-    """("r", "z", "-", "/") before each part: r1z2-10.0.0.1/d7."""
+    """Formats a tier with the prefixes "r", "z", "-" and "/", as in r1z2-10.0.0.1/d7."""
     parts = [f"{prefix}{part}" for prefix, part in zip(_TIER_PREFIXES, tier, strict=False)]
     return "".join(parts)
 
@@ -251,7 +258,7 @@ def address_text(ip: str, port: int) -> str:
 
 
 def device_text(device: Device) -> str:
-    """A device in the notation that operators use, with its id in front."""
+    """Formats a device in the notation that operators use, prefixed with its ID."""
     text = f"d{device.id}r{device.region}z{device.zone}-{address_text(device.ip, device.port)}"
     text += f"R{address_text(device.replication_ip, device.replication_port)}/{device.device}"
     return f"{text}_{_printable(device.meta)}" if device.meta else text
@@ -262,5 +269,5 @@ def clock_text(seconds: int) -> str:
 
 
 def _printable(text: str) -> str:
-    """Meta is free text: a newline must not forge a line of the table."""
+    """Escapes a device's free-text meta field, so that a newline cannot forge a table row."""
     return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)

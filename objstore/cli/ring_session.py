@@ -1,4 +1,4 @@
-"""What the commands that change rings have in common: who holds them, what is known, plan, question, answer."""
+"""The flow that all ring-changing commands share: find the ring coordinator, show the plan, confirm it and apply it."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ from objstore.core.errors import DomainError, LockTimeout
 from objstore.ring.reload import CHECK_INTERVAL_S
 
 _ATTEMPTS = 5
-"""At a change that was agreed to beforehand, when others change the rings between its plan and its execution."""
+"""The number of attempts with --yes, in case the rings change between planning and applying."""
 DEFAULT_RATE_MB = 50.0
-"""What a drive is taken to copy per second when nobody says otherwise: a hard disk that serves clients meanwhile."""
+"""The assumed copy rate of a drive in MB/s, which fits a hard disk that also serves clients."""
 
 
 def add_change_arguments(parser: argparse.ArgumentParser) -> None:
@@ -53,8 +53,10 @@ def _rate(text: str) -> float:
 
 
 def ask_for(request: ChangeRequest, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """Plan a change of the cluster that the command names, show it, ask, and do it. Returns the exit code; raises
-    CommandError."""
+    """Plans a change, shows it, prompts for confirmation and applies it.
+
+    Returns the exit code or raises CommandError.
+    """
     with change_of(request, arguments, terminal) as change:
         return carry_out(change, arguments, terminal)
 
@@ -72,7 +74,7 @@ def change_of(request: ChangeRequest, arguments: argparse.Namespace, terminal: T
 
 @contextmanager
 def nodes_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[AnyNodes]:
-    """Of the cluster that the command names."""
+    """Yields the node operations of the cluster that the arguments name."""
     with console_of(arguments, terminal) as console, said():
         if console is not None:
             yield RemoteNodes(console)
@@ -81,7 +83,7 @@ def nodes_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[AnyN
 
 
 def _name(text: str, rings: Rings, request: ChangeRequest) -> str:
-    """The drive's name, also from the path of its directory."""
+    """Returns a drive's name, given either the name or the path of its directory."""
     if "/" not in text:
         return text
     node = rings.node(request.node)
@@ -92,23 +94,26 @@ def _name(text: str, rings: Rings, request: ChangeRequest) -> str:
 
 
 def carry_out(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """As ask_for()."""
+    """Does the same as request_change() for a change that is already resolved."""
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError(
             "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it", code=USAGE
         )
     for left in reversed(range(_ATTEMPTS if arguments.yes else 1)):
         try:
-            return _carry_out(change, arguments, terminal)
+            return _attempt_change(change, arguments, terminal)
         except VersionConflict as error:
             if not left:
                 raise CommandError(f"nothing was changed: {error}", code=FAILED) from None
     raise AssertionError("the last attempt returns or raises")
 
 
-def _carry_out(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    """Raises VersionConflict when the rings have changed since they were planned with: a further step of another
-    change may have followed by itself. CommandError for the rest."""
+def _attempt_change(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    """Makes one attempt at a change.
+
+    Raises VersionConflict if the rings changed after planning, for example because the next step of another change
+    started automatically. Raises CommandError for all other errors.
+    """
     with said():
         planned = change.plan()
     plan = planned.plan
@@ -125,12 +130,12 @@ def _carry_out(change: AnyChange, arguments: argparse.Namespace, terminal: Termi
         change.prepare()
     with said(f"objstore ring status {change.where}", reports_conflict=False):
         version = change.apply(plan.version)
-    _say_done(change, planned, version, arguments.json, terminal)
+    _print_done(change, planned, version, arguments.json, terminal)
     return OK
 
 
 def is_wanted(arguments: argparse.Namespace, terminal: Terminal) -> bool:
-    """Whether what was shown shall be done. Raises CommandError where nobody can be asked."""
+    """Returns whether the operator confirms the plan. Raises CommandError if there is no terminal to prompt on."""
     if arguments.yes:
         return True
     if not terminal.can_ask:
@@ -143,7 +148,7 @@ def is_wanted(arguments: argparse.Namespace, terminal: Terminal) -> bool:
     return False
 
 
-def _say_done(change: AnyChange, planned: Planned, version: int, as_json: bool, terminal: Terminal) -> None:
+def _print_done(change: AnyChange, planned: Planned, version: int, as_json: bool, terminal: Terminal) -> None:
     plan = planned.plan
     if as_json:
         terminal.say(json.dumps({"applied": True, "version": version, "plan": plan.to_json()}, indent=2))
@@ -152,19 +157,22 @@ def _say_done(change: AnyChange, planned: Planned, version: int, as_json: bool, 
     if plan.next_s is not None:
         runs = ", while objstore up runs" if planned.needs_up else ""
         terminal.say(
-            f"the next step starts automatically when replication has caught up{runs}; see: objstore ring status "
+            f"the next step starts automatically when replication has finished{runs}; see: objstore ring status "
             f"{change.where}; to pause it: objstore ring pause {change.where}"
         )
 
 
 @contextmanager
 def said(look: str = "", *, reports_conflict: bool = True) -> Iterator[None]:
-    """What the holder refuses becomes the command's last lines. look: for changes, the command that shows whether one
-    that broke off was done all the same. reports_conflict: else VersionConflict goes on as it is."""
+    """Converts errors from the ring coordinator to CommandError.
+
+    look: For a change, the command that shows whether it was applied despite an error.
+    reports_conflict: If false, VersionConflict propagates unchanged.
+    """
     try:
         yield
     except BrokenPipeError:
-        raise  # Whoever read our output has left.
+        raise  # The reader of our output has closed the pipe.
     except (UnknownNode, OneMachine) as error:
         raise CommandError(str(error)) from None
     except WrongZone as error:

@@ -1,4 +1,4 @@
-"""objstore rm: objects, everything below a name, or a whole container."""
+"""objstore rm: deletes objects, everything below a prefix, or a whole container."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ example:
 Segments are kept with --keep-segments, and in a versioned container, because old versions may still be read.
 Exit codes: 0 everything was deleted; 1 some objects could not be deleted, or nothing was found.
 """
-_AT_ONCE = 4
+_CONCURRENCY = 4
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -51,15 +51,15 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _remove_all(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    gone, errors = 0, []
+    deleted, errors = 0, []
     for where in arguments.places:
         count, failed = _remove(account, where, arguments, terminal)
-        gone += count
+        deleted += count
         errors += failed
     if arguments.json:
-        terminal.say(json.dumps({"deleted": gone, "errors": [{"place": name, "why": why} for name, why in errors]}))
+        terminal.say(json.dumps({"deleted": deleted, "errors": [{"place": name, "why": why} for name, why in errors]}))
     else:
-        terminal.say(f"{gone} deleted" + (f", {len(errors)} failed" if errors else ""))
+        terminal.say(f"{deleted} deleted" + (f", {len(errors)} failed" if errors else ""))
     for name, why in errors:
         terminal.complain(printable(f"{name}: {why}"))
     return FAILED if errors else OK
@@ -89,16 +89,16 @@ def _remove_tree(
     if first is None and where.name:
         return 0, [(str(where), "no such object or folder")]
     if not arguments.yes:
-        _ask(where, terminal)
-    gone, errors = _run(account, remover, where, itertools.chain([first] if first else [], rows), terminal)
+        _confirm(where, terminal)
+    deleted, errors = _run(account, remover, where, itertools.chain([first] if first else [], rows), terminal)
     if not where.name and not errors:
         remove_container(account, where.container)
         _remove_if_empty(account, where.segments_container)
-    return gone, errors
+    return deleted, errors
 
 
 def _remove_if_empty(account: Account, container: str) -> None:
-    """Of a container that is gone the one of its segments, unless there is something in it."""
+    """Deletes the segments container of a deleted container, unless it still contains objects."""
     with suppress(Refused):
         account.delete(f"/{container}")
 
@@ -107,27 +107,27 @@ def _run(
     account: Account, remover: Remover, where: Place, rows: Iterator[Row], terminal: Terminal
 ) -> tuple[int, Errors]:
     progress = Progress()
-    workers = Workers(_AT_ONCE, account.session.stop, progress)
+    workers = Workers(_CONCURRENCY, account.session.stop, progress)
     lines = ProgressLines(terminal, progress, unit="requests")
-    gone, errors = 0, Errors()
+    deleted, errors = 0, Errors()
     try:
         for done in workers.run(remover.jobs(where.container, rows), lines.draw):
-            gone += done.size_bytes if not done.why or done.kind is Kind.FAILED else 0
+            deleted += done.size_bytes if not done.why or done.kind is Kind.FAILED else 0
             if done.kind is Kind.FAILED:
                 errors.append((done.source, done.why))
     finally:
         lines.clear()
-    return gone, errors
+    return deleted, errors
 
 
 def _rows(account: Account, where: Place) -> Iterator[Row]:
-    """The object of this name, and everything below it."""
+    """Yields the object with this name and all objects below it."""
     if where.name and not where.is_directory:
         yield from (row for row in account.objects(where.container, where.name, limit=1) if row.name == where.name)
     yield from account.objects(where.container, where.below)
 
 
-def _ask(where: Place, terminal: Terminal) -> None:
+def _confirm(where: Place, terminal: Terminal) -> None:
     what = printable(str(where))
     if not terminal.can_ask:
         raise CommandError(f"{what}: cannot prompt without a terminal; add --yes to delete all of it", code=USAGE)

@@ -1,4 +1,4 @@
-"""The rsync daemon of a cluster directory: its configuration, and the process under the supervisor."""
+"""The rsync daemon of a cluster directory: its configuration file and its supervised process."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ _log = logging.getLogger("objstore.rsync")
 
 
 def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Program | None:
-    """Writes etc/rsyncd.conf; None where there is nothing to run. Raises CannotStart."""
+    """Writes etc/rsyncd.conf and returns the daemon's Program, or None if there is nothing to run.
+
+    Raises CannotStart.
+    """
     is_one_node = is_of_several(directory)
     where = rsyncd.listening(servers, is_of_several=is_one_node)
     if where is None:
@@ -50,8 +53,10 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
 def write(
     directory: ClusterDirectory, servers: Sequence[ServerFile], where: rsyncd.Listening, others: Iterable[str] = ()
 ) -> None:
-    """etc/rsyncd.conf, which a running daemon reads again at every connection. others: addresses and networks besides
-    our own that may bring files. Raises OSError, ConfigError."""
+    """Writes etc/rsyncd.conf, which a running daemon rereads for every connection. Raises OSError or ConfigError.
+
+    others: The addresses and networks, besides this node's own, that may push files.
+    """
     lock_file = str(directory.run.resolve() / "rsync.lock")
     owner = (os.geteuid(), os.getegid()) if os.geteuid() == 0 else None
     check = rsyncd.Check(
@@ -63,12 +68,14 @@ def write(
 
 
 def _run(rsync: str, configuration: Path, log_file: Path, address: Address, worker: Worker) -> None:
-    """In the child: become rsync, background work as much as those who call it. It ends by SIGTERM, and with its
-    parent, as any other process here."""
+    """Replaces the child process with rsync, at the same background priority as the replicators.
+
+    Like every supervised process, it exits on SIGTERM and when its parent exits.
+    """
     arguments = ["rsync", "--daemon", "--no-detach", f"--config={configuration}", f"--log-file={log_file}"]
     give_way()
     worker.ready()
-    # At a reload the rsync before this one goes once we are ready; if it does not, this one fails and is started again.
+    # During a reload, the old rsync exits once this one is ready. If it does not, this one fails and is restarted.
     deadline = time.monotonic() + PREDECESSOR_S
     while not is_free(address) and time.monotonic() < deadline:
         time.sleep(0.02)

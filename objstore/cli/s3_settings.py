@@ -1,4 +1,4 @@
-"""The settings of a proxy's S3 API, for commands that tell people about it."""
+"""The settings of a proxy's S3 API, for commands that display them."""
 
 from __future__ import annotations
 
@@ -10,6 +10,9 @@ from objstore.s3.settings import S3Settings
 
 
 def s3_settings(proxy_conf: Path) -> S3Settings:
-    """Defaults where the file has no section for it: a pipeline is completed with the filter. Raises ConfigError."""
+    """Returns the settings, or the defaults if there is no section, since the filter is inserted automatically.
+
+    Raises ConfigError.
+    """
     file = SectionFile.of_filter(proxy_conf, "s3api", Fs())
     return S3Settings.from_pairs({key: entry.value for key, entry in file.entries.items()} if file else {})[0]

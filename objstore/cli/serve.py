@@ -1,4 +1,4 @@
-"""A supervised server process: its application built from its file, served by http.Server until it must stop."""
+"""The supervised server process, which builds the application from its ini file and serves it until it is stopped."""
 
 from __future__ import annotations
 
@@ -48,9 +48,12 @@ _log = logging.getLogger("objstore.serve")
 def programs(
     servers: Iterable[ServerFile], log_directory: Path | None = None, history: Path | None = None
 ) -> list[Program]:
-    """One Program per worker of every server. log_directory: where each (role, node) has its file; None: where the
-    server's own settings say. history: the file that keeps the proxy's last 24 hours; None: nobody does."""
-    # Made before the fork, so that all workers see each other's changes.
+    """Returns one Program for each worker of each server.
+
+    log_directory: The directory with one log file per role and node. If it is None, each server's settings apply.
+    history: The file that stores the proxy's request history of the last 24 hours, or None to keep no history.
+    """
+    # The shared memory is created before the fork, so that all workers see each other's changes.
     generations.create()
     leases.create()
     found = []
@@ -73,7 +76,7 @@ def programs(
 
 
 def serve(server: ServerFile, log_directory: Path | None, history_file: Path | None, worker: Worker) -> None:
-    """Run in the child, until the supervisor asks it to stop. Raises CannotStart."""
+    """Runs in the child process until the supervisor stops it. Raises CannotStart."""
     refused = take(priority_of(server.settings))
     open_log(server, log_directory)
     for problem in refused:
@@ -93,10 +96,10 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
         for note in (*server.notes, *notes):
             _log.warning("%s", note)
     (sock,) = worker.sockets.values()
-    # Of a proxy's clients, proxy-logging tells more.
+    # In a proxy, the proxy-logging filter counts client requests in more detail.
     http = http_server(server, sock, app, tls, limits, None if server.role in FOR_PEOPLE else counts.note)
     task = green.spawn(http.serve)
-    green.spawn(_tell_gauges, http, counts)
+    green.spawn(_update_gauges, http, counts)
     history = None if history_file is None else RequestHistory(history_file, counts, time.time)
     if history is not None:
         green.spawn(_keep_history, history, counts)
@@ -124,8 +127,10 @@ def priority_of(settings: PrioritySettings) -> Priority:
 
 
 def with_metrics(app: WSGIApp, server: ServerFile, counts: RequestCounts) -> WSGIApp:
-    """A storage server's application with /metrics, and its requests told to a StatsD server. In a proxy's pipeline
-    filters do that: proxy-logging, which knows what clients see, and metrics, which knows whom to answer."""
+    """Wraps a storage server's application so that it serves /metrics and reports its requests to StatsD.
+
+    A proxy uses filters instead: proxy-logging knows what clients see, and the metrics filter checks authorization.
+    """
     if server.role in FOR_PEOPLE:
         return app
     settings = server.settings
@@ -143,8 +148,8 @@ def _recon_cache(server: ServerFile) -> Path:
     return Path(server.ini.pairs(DEFAULT).get(RECON_KEY) or server.settings.recon_cache_path)
 
 
-def _tell_gauges(http: Server, counts: RequestCounts) -> None:
-    """As long as this process lives."""
+def _update_gauges(http: Server, counts: RequestCounts) -> None:
+    """Updates the gauges periodically for the life of the process."""
     while True:
         threads, jobs = green.ThreadPool.load()
         counts.count(lambda: green.sleep(0))
@@ -153,7 +158,7 @@ def _tell_gauges(http: Server, counts: RequestCounts) -> None:
 
 
 def _keep_history(history: RequestHistory, counts: RequestCounts) -> None:
-    """As long as this process lives."""
+    """Saves the request history periodically for the life of the process."""
     while True:
         green.sleep(GAUGE_INTERVAL_S)
         if history.is_due():
@@ -176,8 +181,12 @@ def http_server(
     limits: Limits,
     note: Note | None = None,
 ) -> Server:
-    """The server of an application, as [DEFAULT] of its file wants it. sock: bound and listening. limits: of the
-    cluster. note: see Server."""
+    """Returns the HTTP server for an application, configured by the [DEFAULT] section of its file.
+
+    sock: A bound, listening socket.
+    limits: The cluster's limits.
+    note: See Server.
+    """
     return Server(
         sock,
         app,
@@ -197,14 +206,14 @@ def _gateways(server: ServerFile) -> TrustedGateways | None:
 
 
 def _admits(server: ServerFile) -> Callable[[str], bool] | None:
-    """Who may connect to a storage server; None for everybody, as to a proxy."""
+    """Returns the check of which addresses may connect to a storage server, or None if all may, as for a proxy."""
     pool = green.ThreadPool(1)
     gate = gate_of(server, later=pool.start)
     return None if gate is None else gate.open().admits
 
 
 def open_log(server: ServerFile, log_directory: Path | None, role: str = "") -> None:
-    """Send this process' log where it belongs. role: what the process is, when it is not the server itself."""
+    """Directs this process's log to its destination. `role` names the process if it is not the server itself."""
     if log_directory is not None:
         role = role or server.role
         name = role if server.node == "-" else f"{role}-{server.node}"
@@ -216,7 +225,10 @@ def open_log(server: ServerFile, log_directory: Path | None, role: str = "") -> 
 
 
 def tls_context(server: ServerFile) -> ssl.SSLContext | None:
-    """From cert_file and key_file; None without. Raises CannotStart when they do not fit together."""
+    """Returns the TLS context for cert_file and key_file, or None if unset.
+
+    Raises CannotStart if they cannot be loaded.
+    """
     if not server.settings.cert_file:
         return None
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -242,18 +254,18 @@ def _limits(server: ServerFile, limits: Limits) -> ServerLimits:
     )
 
 
-def _head_limits(usual: HeadLimits, limits: Limits) -> HeadLimits:
-    """What is usual, and what an operator allows beyond that in swift.conf."""
+def _head_limits(default: HeadLimits, limits: Limits) -> HeadLimits:
+    """Returns the default limits, extended by what the operator allows in swift.conf."""
     longer = max(0, limits.max_header_size - Limits().max_header_size)
-    count = usual.header_count + limits.extra_header_count
+    count = default.header_count + limits.extra_header_count
     return replace(
-        usual,
-        line_bytes=usual.line_bytes + longer,
+        default,
+        line_bytes=default.line_bytes + longer,
         header_count=count,
-        total_bytes=usual.total_bytes * count // usual.header_count + longer,
+        total_bytes=default.total_bytes * count // default.header_count + longer,
     )
 
 
 def _devices(server: ServerFile) -> str:
-    """The names of a storage server's drives, for status."""
+    """Returns the names of a storage server's drives, for display in the status."""
     return "" if server.role in FOR_PEOPLE else ",".join(path.name for path in drive_paths(server))

@@ -1,7 +1,8 @@
-"""What the four server commands do: check one ini file, listen, fork its workers, keep them running.
+"""The implementation of the server commands: it checks one ini file, listens, and forks and supervises the workers.
 
-Meant for a service manager: log on standard error (or log_file), READY=1 and RELOADING=1 to systemd, SIGHUP reads the
-file again without dropping a request, SIGTERM lets requests end for graceful_timeout seconds.
+The commands are meant for a service manager. They log to standard error (or log_file) and send READY=1 and RELOADING=1
+to systemd. SIGHUP reloads the file without dropping a request. After SIGTERM, requests have graceful_timeout seconds to
+finish.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def run_server(
     stderr: TextIO | None,
     environ: Mapping[str, str] | None,
 ) -> int:
-    """The command objstore-<role>; returns the exit code."""
+    """Runs the command objstore-<role> and returns the exit code."""
     assert role in ROLE_PORTS
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     parser = argparse.ArgumentParser(
@@ -64,7 +65,7 @@ def _serve(role: str, path: Path) -> int:
 
 
 def _supervise(role: str, path: Path) -> int:
-    """Raises ConfigError and CannotStart."""
+    """Runs the supervisor and returns its exit code. Raises ConfigError or CannotStart."""
     first = _checked(path, role)
     process.set_title(role, "-", str(path))
 
@@ -81,7 +82,10 @@ def _supervise(role: str, path: Path) -> int:
 
 
 def _checked(path: Path, role: str) -> ServerFile:
-    """The file, when it, swift.conf and the rings can be used. Raises ConfigError, CannotStart."""
+    """Reads the server's file and checks it together with swift.conf and the rings.
+
+    Raises ConfigError or CannotStart.
+    """
     server = read_server(path, role, "-")
     cluster = load_cluster(server.swift_dir)
     if role == "proxy-server":

@@ -1,6 +1,6 @@
-"""objstore share add|list|revoke: who else may read or write a container, by its access control lists.
+"""objstore share add|list|revoke: manages other users' read and write access to a container through its ACLs.
 
-Large objects keep their segments in a container of their own, which is shared and revoked along with the one meant.
+Large objects keep their segments in a separate container, whose ACLs are changed together with the named container's.
 Source: Swift API guide, "Access Control Lists".
 """
 
@@ -71,7 +71,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """Entries of the two lists, in their order."""
+    """The entries of a container's read and write ACLs, in order."""
 
     read: tuple[str, ...]
     write: tuple[str, ...]
@@ -159,8 +159,9 @@ def _revoked(rights: Rights, arguments: argparse.Namespace) -> Rights:
 def _apply(account: Account, container: str, change: Callable[[Rights], Rights], *, always_posts: bool = False) -> str:
     """Changes the ACLs and reads them back, because another client may be changing them too.
 
-    always_posts: also send unchanged ACLs, which makes the server claim the S3 bucket name if it has not yet.
-    Returns what the server reported about that name, or ""."""
+    always_posts: Also send unchanged ACLs, which makes the server claim the S3 bucket name if it has not done so yet.
+    Returns what the server reported about that name, or "".
+    """
     naming = ""
     for attempt in range(_TRIES):
         before = Rights.of(_headers(account, container))

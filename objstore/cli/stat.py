@@ -1,4 +1,4 @@
-"""objstore stat: what is known of an account, a container or an object."""
+"""objstore stat: shows the metadata of an account, a container or an object."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""objstore status DIR: one verdict with its reasons, every process, and how the last pass of every daemon went."""
+"""objstore status DIR: shows the cluster's health with its reasons, all processes, and each daemon's last pass."""
 
 from __future__ import annotations
 
@@ -61,13 +61,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     with _source(arguments, terminal) as source:
-        return _say(source, arguments, terminal)
+        return _print_status(source, arguments, terminal)
 
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Where a cluster says how it is. node(): status_json() of one directory. cluster(): cluster_report(). day():
-    the last 24 hours of requests by the hour, and sentences about whose are missing. All raise CommandError."""
+    """The functions that fetch a cluster's status, locally or through a console. All of them raise CommandError.
+
+    node: Returns status_json() for one directory.
+    cluster: Returns cluster_report().
+    day: Returns the hourly request statistics of the last 24 hours, and messages about nodes that are not included.
+    """
 
     node: Callable[[], Mapping[str, Any]]
     cluster: Callable[[], Mapping[str, Any]]
@@ -82,7 +86,7 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Sourc
             partial(_node, directory), partial(_cluster, directory), partial(_day, directory, is_whole=arguments.all)
         )
         return
-    # Here, because they bring along what a directory needs nothing of.
+    # These imports are deferred, because the status of a local directory needs none of their dependencies.
     from objstore.admin.remote_reports import remote_cluster_report, remote_day, remote_node_status
     from objstore.cli.console_login import console_of
 
@@ -101,7 +105,7 @@ def _node(directory: ClusterDirectory) -> Mapping[str, Any]:
 
 
 def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
-    # Here, because it brings the whole conversation of agents along.
+    # This import is deferred, because it loads the whole agent protocol.
     from objstore.admin.cluster_report import cluster_report
 
     ask_supervisor(directory, {"do": "status"})
@@ -116,23 +120,23 @@ def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mappi
     return day, [f"requests of {name} are not included: {problem}" for name, problem in problems.items()]
 
 
-def _say(source: Source, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _print_status(source: Source, arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.requests:
-        return _say_requests(source, terminal, arguments.json)
-    look_now = partial(look_at_all, source.cluster) if arguments.all else partial(look, source.node)
+        return _print_requests(source, terminal, arguments.json)
+    print_once = partial(look_at_all, source.cluster) if arguments.all else partial(look, source.node)
     if arguments.watch is None:
-        return look_now(terminal, arguments.json)
+        return print_once(terminal, arguments.json)
     is_screen = terminal.stdout.isatty() and not arguments.json
 
     def again() -> int:
         if is_screen:
             terminal.stdout.write(_CLEAR)
-        return look_now(terminal, arguments.json, indent=None)
+        return print_once(terminal, arguments.json, indent=None)
 
     return watch(again, partial(time.sleep, arguments.watch))
 
 
-def _say_requests(source: Source, terminal: Terminal, as_json: bool) -> int:
+def _print_requests(source: Source, terminal: Terminal, as_json: bool) -> int:
     day, notes = source.day()
     for note in notes:
         terminal.complain(note)
@@ -146,21 +150,21 @@ def _say_requests(source: Source, terminal: Terminal, as_json: bool) -> int:
 
 
 def _request_row(span: Mapping[str, Any]) -> dict[str, Any]:
-    median, slow = (None if span[name] is None else f"{span[name] * 1000:.0f} ms" for name in ("median_s", "slow_s"))
+    p50, p99 = (None if span[name] is None else f"{span[name] * 1000:.0f} ms" for name in ("median_s", "slow_s"))
     return {
         "from (UTC)": time.strftime("%Y-%m-%d %H:%M", time.gmtime(span["began_s"])),
         "requests": str(span["requests"]),
         "4xx": str(span["refused"]),
         "5xx": str(span["failed"]),
-        "p50": median,
-        "p99": slow,
+        "p50": p50,
+        "p99": p99,
         "received": bytes_shown(span["received_bytes"], True),
         "sent": bytes_shown(span["sent_bytes"], True),
     }
 
 
 def watch(again: Callable[[], int], pause: Callable[[], None]) -> int:
-    """Call again() until Ctrl-C, which is how this ends well; the last exit code."""
+    """Calls again() repeatedly until Ctrl-C, which is the normal way to stop. Returns the last exit code."""
     code = OK
     try:
         while True:
@@ -171,7 +175,7 @@ def watch(again: Callable[[], int], pause: Callable[[], None]) -> int:
 
 
 def look(node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2) -> int:
-    """Say how a directory's nodes are, once; returns the exit code. node: of a Source."""
+    """Prints the status of one directory's nodes and returns the exit code. `node` is StatusSource.node."""
     status = node()
     worst = Verdict(status["verdict"])
     if as_json:
@@ -193,7 +197,10 @@ def look(node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: boo
 def look_at_all(
     cluster: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2
 ) -> int:
-    """As look(), of all machines: what the browser console shows. cluster: of a Source."""
+    """Prints the status of all nodes, as in the console, and returns the exit code.
+
+    `cluster` is StatusSource.cluster.
+    """
     found = cluster()
     worst = Verdict(found["verdict"])
     if as_json:
@@ -208,18 +215,22 @@ def look_at_all(
 
 
 def reasons_of(found: Mapping[str, Any]) -> list[Reason]:
-    """Those of a JSON value."""
+    """Parses the reasons in a JSON report."""
     return [Reason(Verdict(each["severity"]), each["what"], each["node"], each["text"]) for each in found["reasons"]]
 
 
 def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
-    """None of a console whose release does not say."""
-    said = found.get("consistency", ())
-    return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(said)]
+    """Returns the lines about consistency, or [] if the report is from a console whose release does not include
+    them."""
+    sentences = found.get("consistency", ())
+    return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(sentences)]
 
 
 def verdict_lines(worst: Verdict, found: Sequence[Reason]) -> list[str]:
-    """The verdict and its first reasons, for a human: last on the screen, where one looks."""
+    """Returns the lines with the health and its first reasons.
+
+    They are printed last, where the operator looks first.
+    """
     assurance = ". No data is known to be at risk." if worst is Verdict.DEGRADED else ""
     lines = [f"Health: {worst.value}{assurance}"]
     lines += [
@@ -239,8 +250,11 @@ def _seconds(text: str) -> float:
 
 
 def shown(row: Mapping[str, Any], now_s: float) -> dict[str, Any]:
-    """A daemon's row as a human reads it; last: when its last pass began; counts: what it did then, which for some
-    daemons (reaper, reconciler) stands nowhere else. Another version's may lack some of it."""
+    """Formats a daemon's row for display. A row from another release may lack some fields.
+
+    last: How long ago the last pass began.
+    counts: What the daemon did in that pass. For the reaper and the reconciler, this is shown nowhere else.
+    """
     started, elapsed, counts = row.get("started"), row.get("elapsed"), row.get("counts")
     found = counts.items() if isinstance(counts, dict) else ()
     return {
@@ -253,7 +267,7 @@ def shown(row: Mapping[str, Any], now_s: float) -> dict[str, Any]:
 
 
 def table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str] = _COLUMNS) -> list[str]:
-    """Rows of text in aligned columns, the heading first."""
+    """Formats rows as aligned columns below a heading."""
     cells = [tuple(columns)] + [tuple(_cell(row.get(column)) for column in columns) for row in rows]
     widths = [max(len(line[index]) for line in cells) for index in range(len(columns))]
     return ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in cells]

@@ -1,6 +1,6 @@
-"""The further steps of changes as a process under `objstore up`, where all nodes of a cluster are on this machine.
+"""The process that runs the remaining steps of ring changes under `objstore up` in a single-machine cluster.
 
-Among several machines that is the business of the holder's agent (cli/agent.py).
+In a multi-machine cluster, the ring coordinator's agent does this (cli/agent.py).
 """
 
 from __future__ import annotations
@@ -25,39 +25,41 @@ _log = logging.getLogger("objstore.steps")
 
 
 def program(directory: ClusterDirectory) -> Program | None:
-    """None for a directory that is one node among others."""
+    """Returns the Program, or None if the directory is a node of a multi-machine cluster."""
     return None if is_of_several(directory) else Program(ROLE, PROXY_NODE, partial(serve, directory))
 
 
 def serve(directory: ClusterDirectory, worker: Worker) -> None:
-    """Run in the child until the supervisor asks it to stop. A step that is cut off then is done or not
-    (cluster/ring_store.py)."""
+    """Runs in the child process until the supervisor stops it.
+
+    An interrupted step is applied either completely or not at all (cluster/ring_store.py).
+    """
     logs.log_to_file(directory.log_file(ROLE, worker.program.node))
     pool, steps = green.ThreadPool(1), LocalSteps(directory, within)
-    loop, pet = green.spawn(_run, pool, steps), spawn_watchdog()
+    loop, watchdog = green.spawn(_run, pool, steps), spawn_watchdog()
     worker.ready()
     worker.wait_for_stop()
-    for task in (loop, *([pet] if pet else [])):
+    for task in (loop, *([watchdog] if watchdog else [])):
         task.kill()
 
 
 def _run(pool: green.ThreadPool, steps: LocalSteps) -> None:
-    said = ""
+    last_logged = ""
     while True:
-        problem = _problem(pool, steps)
-        if problem and problem != said:
+        problem = _try_step(pool, steps)
+        if problem and problem != last_logged:
             _log.error("cannot run the next step of the ring change: %s", problem)
-        said = problem
+        last_logged = problem
         green.sleep(ROUND_EVERY_S)
 
 
-def _problem(pool: green.ThreadPool, steps: LocalSteps) -> str:
-    """Go on if that may be; why it cannot be known whether, "" when it can."""
+def _try_step(pool: green.ThreadPool, steps: LocalSteps) -> str:
+    """Runs the next step if it is due. Returns the error that prevented the check, or ""."""
     try:
         pool.run(steps.go_on)
         return ""
     except (DomainError, OSError, ConfigError) as error:
         return str(error)
-    except Exception as error:  # The boundary of a look: the next one may go better.
+    except Exception as error:  # A failed check must not end the loop; the next one may succeed.
         _log.exception("unexpected error")
         return repr(error)

@@ -1,4 +1,4 @@
-"""objstore tag: the tags of an object or a container, which S3 clients see as well."""
+"""objstore tag: shows and changes the tags of an object or a container. S3 clients see the same tags."""
 
 from __future__ import annotations
 

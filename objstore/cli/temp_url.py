@@ -1,7 +1,7 @@
-"""objstore temp-url: a link to one object, or to all below a name, for whoever has it, until it expires.
+"""objstore temp-url: creates an expiring link to one object, or to all objects with a prefix.
 
-Signed here, with a key of the account (or the container) that its owner may read; where there is none, one is made
-after a question.
+The link is signed locally with a key of the account or the container, which the owner can read. If there is no key, the
+command offers to create one.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def _make(account: Account, expires: int, arguments: argparse.Namespace, termina
     if arguments.method in ("GET", "HEAD") and not arguments.prefix and account.head(where.path) is None:
         terminal.complain(f"{where}: the object does not exist yet; the link returns 404 until it does")
     base = urlsplit(account.session.storage_url)
-    # The storage URL is quoted; what is signed is not.
+    # The storage URL is percent-encoded, but the signed path is not.
     path = f"{unquote(base.path)}/{where.container}/{where.name}"
     query = signed_query(
         arguments.method,
@@ -99,7 +99,7 @@ def _make(account: Account, expires: int, arguments: argparse.Namespace, termina
 
 
 def _key(account: Account, where: Place, terminal: Terminal, *, makes: bool) -> str:
-    """The account's, the container's, or a new one of the account. Raises CommandError."""
+    """Returns the account's key, otherwise the container's, otherwise a new account key. Raises CommandError."""
     found = account.head() or {}
     for name in _KEY_NAMES:
         if found.get(f"x-account-meta-{name}"):

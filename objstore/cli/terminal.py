@@ -1,4 +1,4 @@
-"""What a command talks to: its two output streams and its environment; and how it ends."""
+"""A command's streams and environment, its exit codes, and the exception that ends it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ __all__ = [
 
 
 class CommandError(Exception):
-    """Ends a command: `lines` go to standard error, `code` is its exit code."""
+    """An error that ends a command. `lines` are printed to standard error, and `code` is the exit code."""
 
     def __init__(self, *lines: str, code: int = EX_CONFIG) -> None:
         super().__init__("\n".join(lines))
@@ -39,13 +39,16 @@ class CommandError(Exception):
 
 
 def stop_writing() -> None:
-    """After BrokenPipeError: whoever read our output has left; Python would complain again while it exits."""
+    """Redirects standard output to /dev/null after BrokenPipeError, so that Python does not report the error again at
+    exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def typed(read: Callable[[], str]) -> str:
-    """What read() gets from standard input, which may be a file or another system's shell. Raises NotThisText, which
-    ends a command with its text."""
+    """Returns the text that read() gets from standard input, which may come from a file or another system's shell.
+
+    Raises NotThisText, which ends the command with its message.
+    """
     try:
         data = read().encode("utf-8", "surrogateescape")
     except UnicodeDecodeError as error:
@@ -57,13 +60,13 @@ def typed(read: Callable[[], str]) -> str:
 
 
 def says_yes(stdin: TextIO) -> bool:
-    """Whether the next line does; anything else, and the end of input, is no. Raises NotThisText."""
+    """Reads a line and returns whether it is yes. Anything else, including end of input, is no. Raises NotThisText."""
     return typed(stdin.readline).strip().lower() in ("y", "yes")
 
 
 @dataclass(frozen=True, slots=True)
 class Terminal:
-    """stdin: whom to ask; None for the process' own."""
+    """The streams and the environment of a command. If stdin is None, prompts read the process's standard input."""
 
     stdout: TextIO
     stderr: TextIO
@@ -74,7 +77,7 @@ class Terminal:
         print(text, file=self.stdout, flush=True)
 
     def say_if_open(self, text: str) -> None:
-        """As say(), for who lives longer than its reader: a pipe or terminal that is gone is no reason to stop."""
+        """Prints like say(), but ignores a closed pipe or terminal. This is for processes that outlive their reader."""
         try:
             self.say(text)
         except OSError:
@@ -85,17 +88,17 @@ class Terminal:
 
     @property
     def can_ask(self) -> bool:
-        """Whether somebody sits there who reads and can answer."""
+        """Whether a user is at a terminal and can respond to a prompt."""
         stdin = self.stdin or sys.stdin
         return stdin is not None and stdin.isatty() and self.stdout.isatty()
 
     def confirm(self, question: str) -> bool:
-        """Ask; anything but yes, and the end of input, is no."""
+        """Prompts for confirmation. Any input other than yes, including end of input, means no."""
         self.stdout.write(f"{question} (y/N) ")
         self.stdout.flush()
         return says_yes(self.stdin or sys.stdin)
 
     @property
     def shows_secrets(self) -> bool:
-        """Whether somebody reads standard output now: a key is never written into a file or a pipe unasked."""
+        """Whether standard output is a terminal. A key is written to a file or a pipe only on explicit request."""
         return self.stdout.isatty()

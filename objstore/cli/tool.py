@@ -1,4 +1,4 @@
-"""A command of its own beside the umbrella one: objstore-get-nodes and its like. What such commands have in common."""
+"""Shared code of the standalone commands, such as objstore-get-nodes."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ class Main(Protocol):
         stderr: TextIO | None = None,
         environ: Mapping[str, str] | None = None,
     ) -> int:
-        """argv: without the program's name. Returns the exit code."""
+        """Runs the command and returns the exit code. argv excludes the program name."""
         ...
 
 
 def tool_parser(prog: str, description: str, examples: str) -> argparse.ArgumentParser:
-    """examples: what --help ends with, as it stands."""
+    """Returns an argument parser whose --help ends with `examples`, verbatim."""
     return argparse.ArgumentParser(
         prog=prog, description=description, epilog=examples, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -37,7 +37,10 @@ def tool_parser(prog: str, description: str, examples: str) -> argparse.Argument
 def tool_main(
     make_parser: Callable[[], argparse.ArgumentParser], run: Callable[[argparse.Namespace, Terminal], int]
 ) -> Main:
-    """The main() of a command. run(arguments, terminal) gives the exit code, or raises CommandError, ConfigError."""
+    """Returns a command's main().
+
+    run(arguments, terminal) returns the exit code, or raises CommandError or ConfigError.
+    """
 
     def main(
         argv: Sequence[str] | None = None,
@@ -54,7 +57,7 @@ def tool_main(
 
 
 def timestamp_argument(text: str) -> Timestamp:
-    """A type for argparse: a timestamp in any of its forms."""
+    """Parses a timestamp in any of its forms, as an argparse type."""
     try:
         return Timestamp.parse(text)
     except InvalidTimestamp as error:

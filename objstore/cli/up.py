@@ -1,4 +1,4 @@
-"""objstore up DIR: make a cluster if there is none, start it, and stay until Ctrl-C (or in the background)."""
+"""objstore up DIR: creates a cluster if there is none, and runs it until Ctrl-C or in the background."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 @dataclass(frozen=True, slots=True)
 class _Foreground:
-    """Lines go to the terminal as long as the supervisor lives."""
+    """The output of a foreground run, which goes to the terminal for as long as the supervisor lives."""
 
     say: Callable[[str], None]
     ready: Callable[[], None]
@@ -106,7 +106,10 @@ class _Foreground:
 
 @dataclass(frozen=True, slots=True)
 class _Background:
-    """Lines go to the command that waits, until the cluster is ready; later ones only to the log."""
+    """The output of a detached run.
+
+    It goes to the waiting command until the cluster is ready, and then only to the log.
+    """
 
     reporter: detach.Reporter
 
@@ -133,7 +136,7 @@ def supervise(
     has_daemons: bool = True,
     has_console: bool = True,
 ) -> int:
-    """Run every server of a directory, and its daemons, until told to stop; returns an exit code."""
+    """Runs all servers and daemons of a directory until they are stopped, and returns the exit code."""
     held = lock.take(directory.run)
     if held is None:
         return outcome.failed([f"{directory.root}: another supervisor has just started here"])
@@ -151,10 +154,10 @@ def supervise(
         try:
             background = daemons.node_programs(servers, directory.log) if has_daemons else []
             rsync = rsync_daemon.program(directory, servers)
-            among_others = agent.program(directory)
-            # Without daemons nothing that has moved ever arrives.
-            following = steps.program(directory) if has_daemons else None
-            extra = [each for each in (rsync, among_others, following) if each is not None]
+            agent_program = agent.program(directory)
+            # Without the daemons no data moves, so a next step would never become due.
+            steps_program = steps.program(directory) if has_daemons else None
+            extra = [each for each in (rsync, agent_program, steps_program) if each is not None]
             return [*programs(servers, directory.log, directory.request_history), *background, *extra]
         except ConfigError as error:
             raise CannotStart([str(problem) for problem in error.problems]) from None
@@ -179,9 +182,9 @@ def supervise(
 
 
 def _make_console(directory: ClusterDirectory, terminal: Terminal) -> None:
-    """A cluster of an earlier release gets its console at the first start."""
+    """Creates the console's configuration if it is missing, as in a cluster from an earlier release."""
     try:
-        # What is wrong in other files is reported with all that is, when they are checked.
+        # Problems in other files are reported later, when the whole configuration is checked.
         with contextlib.suppress(ConfigError, MembersError):
             console_file.make(directory, Fs())
     except OSError as error:

@@ -1,4 +1,4 @@
-"""objstore user ACTION DIR: users and their access keys, in the proxy's [filter:tempauth]."""
+"""objstore user ACTION DIR: manages the users and access keys in the proxy's [filter:tempauth] section."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ _ACTIONS = ("add", "list", "groups", "passwd", "remove", "key", "push", "rotate-
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=_ACTIONS)
     add_cluster(parser)
-    whom = "the user; for revoke-key and secret: the ID of an access key"
-    parser.add_argument("user", metavar="ACCOUNT:USER", nargs="?", help=whom)
+    user_help = "the user; for revoke-key and secret: the ID of an access key"
+    parser.add_argument("user", metavar="ACCOUNT:USER", nargs="?", help=user_help)
     parser.add_argument("--key", help="add, passwd: the key (default: prompt for one or generate one)")
     parser.add_argument(
         "--group", action="append", dest="groups", help="add, groups: a group (.admin); may be repeated"
@@ -103,7 +103,7 @@ def _rotate_tokens(users: AnyUsers, terminal: Terminal, *, drop_old: bool) -> in
 
 
 def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, account: str, name: str) -> list[str]:
-    """Returns what Users does."""
+    """Applies a change to a user and returns messages about the nodes that did not receive it."""
     if arguments.action == "push":
         return users.push(account, name)
     if arguments.action == "remove":
@@ -121,7 +121,7 @@ def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, 
             _show_key(user, users, arguments, terminal)
         return missed
     check_seen(arguments, terminal, users, is_given=bool(arguments.key))
-    # Nobody is asked for the key of a user who is not there.
+    # Check that the user exists before prompting for a key.
     users.find(account, name)
     user = NewUser(account, name, _new_key(arguments, terminal))
     missed = users.change_key(account, name, user.key)
@@ -141,7 +141,7 @@ def _list(users: AnyUsers, as_json: bool, terminal: Terminal) -> None:
 
 
 def _new_key(arguments: argparse.Namespace, terminal: Terminal) -> str:
-    """Given, typed twice on a terminal, or made."""
+    """Returns the key from --key, prompts for it twice on a terminal, or generates one."""
     if arguments.key:
         return str(arguments.key)
     if not terminal.shows_secrets:

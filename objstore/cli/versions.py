@@ -1,4 +1,4 @@
-"""objstore versions: the versions of an object that its container keeps; make an earlier one the current one again."""
+"""objstore versions: lists the versions of an object, and can make an earlier version the current one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Telling the service manager that a process' loop still turns."""
+"""Watchdog notifications, which show the service manager that a process's event loop is still running."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from objstore.runtime import green, process
 
 
 def spawn_watchdog() -> green.Task | None:
-    """Say so as often as it asks for, until the process ends. None: it does not ask."""
+    """Starts a task that notifies systemd at the requested interval. Returns None if the watchdog is not enabled."""
     interval_s = process.watchdog_interval_s()
     if interval_s is None:
         return None

@@ -1,4 +1,4 @@
-"""The words of a command line: options may stand anywhere, also between arguments of which there may be several."""
+"""Command-line parsing that allows options anywhere, including between repeated positional arguments."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ from collections.abc import Sequence
 
 
 def parsed(parser: argparse.ArgumentParser, argv: Sequence[str]) -> argparse.Namespace:
-    """As parser.parse_args(), which gives an argument that may be left out, or that takes several words, only those
-    before the next option: it would refuse `tag photos --remove owner project=moon`.
+    """Parses the arguments, and exits with code 2 on a usage error.
 
-    Ends the process with exit code 2 for wrong usage."""
+    parser.parse_args() gives an optional or repeated positional argument only the words before the next option, so it
+    would reject `tag photos --remove owner project=moon`.
+    """
     words = list(argv)
     behind = words[words.index("--") + 1 :] if "--" in words else []
     if any(word.startswith("-") for word in behind):
-        # parse_intermixed_args() forgets that these are no options.
+        # parse_intermixed_args() would treat the words after "--" as options.
         return parser.parse_args(words)
     return parser.parse_intermixed_args(words)

@@ -110,7 +110,7 @@ def test_a_file_that_cannot_be_used_is_said_and_leaves_nothing(machine):
     conf.write_text(conf.read_text().replace("mount_check", "mount_chek"))
     code, _, error = machine.init("object", "start")
     assert (code, machine.pids()) == (1, {})
-    assert "exit code 78" in error and "mount_chek" in error
+    assert "exited with code 78" in error and "mount_chek" in error
 
 
 @pytest.mark.long

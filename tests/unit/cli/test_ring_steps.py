@@ -56,7 +56,7 @@ def nodes(tmp_path):
         nodes = Nodes(agents)
         assert nodes.run(3, "drive", "add", "n2", "d2", "--yes")[0] == 0
         code, output = nodes.run(3, "drive", "drain", "n2", "d1", "--yes")
-        assert (code, "the next step starts automatically when replication has caught up" in output) == (0, True)
+        assert (code, "the next step starts automatically when replication has finished" in output) == (0, True)
         yield nodes
 
 
@@ -136,4 +136,4 @@ def test_in_one_directory_steps_are_paused_and_resumed_too_and_nothing_follows_w
 
 def test_the_plan_says_how_the_next_step_follows_in_one_directory(root):
     output = objstore("drive", "drain", root, "n3", "d1", "--yes")[1]
-    assert "the next step starts automatically when replication has caught up, while objstore up runs" in output
+    assert "the next step starts automatically when replication has finished, while objstore up runs" in output
