@@ -1,5 +1,7 @@
-"""What administrators see of the nodes in one directory, as JSON values: what is wrong there and what helps, their
-drives and daemons. The browser console shows it, and an agent tells it to the consoles of other machines."""
+"""The status of the nodes in one directory as JSON values: problems with suggested fixes, drives and daemons.
+
+The browser console displays this report, and the agent sends it to the consoles of other nodes.
+"""
 
 from __future__ import annotations
 
@@ -21,38 +23,42 @@ from objstore.runtime import control
 from objstore.runtime.at_once import within
 
 STEPS = {
-    "copies": "Bring the nodes and drives back that do not answer, or replace the drive: objstore drive replace --help",
+    "copies": "Restore the unresponsive nodes and drives, or replace the drive: objstore drive replace --help",
     "node": "objstore node start {directory} {node}",
-    "process": "Look into {directory}/log for why it ends.",
-    "disk": "Mount it again, or replace it: objstore drive replace --help",
-    "empty": "See that the right drive is mounted there; replication fills it.",
-    "votes": "Keep the other nodes up until replication has compared it with them.",
+    "process": "Check the logs in {directory}/log to see why the process exits.",
+    "disk": "Mount the drive again, or replace it: objstore drive replace --help",
+    "empty": "Check that the correct drive is mounted. Replication will fill it.",
+    "votes": "Keep the other nodes running until the backfill has finished.",
     "near-full": "Add a drive: objstore drive add --help",
     "full": "Add a drive: objstore drive add --help",
-    "quarantined": "Nothing, if the other copies are whole: they replace what was put aside.",
-    "async-pending": "See that all container servers run, and that their drives are not busy.",
-    "pass-failed": "Look into {directory}/log/daemons-{node}.log for each failure.",
-    "overdue": "Look into {directory}/log/daemons-{node}.log for what takes so long.",
-    "handoffs": "Wait for replication; if the number stays, see which node does not answer.",
-    "replication": "Look into {directory}/log/daemons-{node}.log for why no pass ends.",
+    "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
+    "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
+    "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
+    "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
+    "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
+    "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
     "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
-    "ring": "Copy the current ring file there.",
+    "ring": "Copy the current ring file to that node.",
     "unknown": "objstore doctor {directory}",
 }
-"""By `what` of a reason: the step that helps."""
+"""The suggested fix for each kind of reason (HealthProblem.what)."""
 MOVES_S = 1.0
-"""For listing the partitions of all drives; one that stalls leaves the rest of the report alone."""
+"""The deadline for listing the partitions of all drives, so that a stalled drive does not block the rest of the
+report."""
 
 
 def node_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """`reasons`, `nodes`; `lost`: copies that do not answer, as Facts.lost. Raises control.NotRunning."""
+    """Returns a report with the keys `reasons`, `nodes` and `lost`, which lists the unavailable drives.
+
+    Raises control.NotRunning.
+    """
     status = cluster_status(directory, control.ask(directory.run, {"do": "status"}))
     moves = within({"": lambda: _leaving(directory)}, MOVES_S)
     return report(str(directory.root), status, moves.get("", {}), _errors(directory))
 
 
 def _errors(directory: ClusterDirectory) -> dict[Drive, int]:
-    """As the kernel's log has them, where objstore-drive-audit runs."""
+    """Returns each drive's error count from the kernel log, on nodes where objstore-drive-audit runs."""
     found: dict[Drive, int] = {}
     for node, path in recon_directories(directory).items():
         with contextlib.suppress(OSError):
@@ -65,12 +71,16 @@ def _leaving(directory: ClusterDirectory) -> Mapping[Drive, int]:
     try:
         return left_to_move(Rings(directory))
     except (DomainError, ConfigError, OSError):
-        return {}  # What is wrong with rings and files is among the reasons.
+        return {}  # Problems with the rings and the configuration are already among the reasons.
 
 
 def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors: Mapping[Drive, int]) -> dict[str, Any]:
-    """directory: of the cluster, for commands. leaving: partitions that are to move away from each drive. errors: of
-    drives that have some."""
+    """Builds the report from collected state.
+
+    directory: The cluster's directory, which is used in the suggested commands.
+    leaving: The number of partitions that must move off each drive.
+    errors: The error counts of the drives that have errors.
+    """
     states: dict[str, list[str]] = {}
     for row in status.supervisor["processes"]:
         if row["node"] != "-":
@@ -102,7 +112,7 @@ def shown_reason(reason: Reason, directory: str) -> dict[str, str]:
 
 
 def _state(states: list[str]) -> str:
-    """ready, held (down on purpose), or partly ready."""
+    """Returns the state that all processes share, such as "ready" or "held" (stopped on purpose), or "partly ready"."""
     known = set(states) - {"draining"}
     return known.pop() if len(known) == 1 else "partly ready"
 
@@ -128,7 +138,10 @@ def _drives(
 
 
 def _daemon(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Of a pass: when the last one began, how long it took, what failed in it. Another version's may lack some."""
+    """Returns the start, duration and failures of a daemon's last pass.
+
+    A row from another release may lack some fields.
+    """
     return {
         "name": row["daemon"],
         "state": row.get("state"),

@@ -1,7 +1,8 @@
-"""objstore-account-audit NAME…: whether all replicas of accounts, containers and objects are there and agree (B5.9).
+"""objstore-account-audit NAME…: checks that all replicas of accounts, containers and objects exist and match.
 
-Crawls from what is named down to the objects: every replica's listing is compared with the others', and every object
-listed by any with its replicas. Only asks; replication mends what it finds. Right after a write replicas may differ.
+The audit descends from the named account or container to the objects. It compares the listings of all replicas, and
+then compares the replicas of every object that any listing contains. It only reads; replication repairs the
+differences. Replicas may legitimately differ right after a write.
 """
 
 from __future__ import annotations
@@ -41,8 +42,9 @@ examples:
   objstore-account-audit -e errors.txt AUTH_test/photos
   objstore-account-audit -c 25 -d < errors.txt
 
-Names are written as in URLs (percent-encoded). Exit codes: 0 everything is there and agrees; 1 something does not, or a
-server did not answer; 2 wrong usage; 78 rings or swift.conf cannot be used.
+Names are percent-encoded, as in URLs.
+Exit codes: 0 all replicas exist and match; 1 a replica is missing or differs, or a server did not respond;
+2 usage error; 78 the rings or swift.conf cannot be used.
 """
 ANSWER_TIMEOUT_S = 30.0
 _BATCH = 1000
@@ -52,7 +54,11 @@ _Names = tuple[str, ...]
 
 @dataclass(slots=True)
 class Audit:
-    """downloads: bodies are read and compared with their ETag. checked: how many of each kind."""
+    """One run of the audit.
+
+    downloads: Whether bodies are downloaded and verified against their ETag.
+    checked: The number of accounts, containers and objects that were checked.
+    """
 
     survey: Survey
     concurrency: int
@@ -61,13 +67,13 @@ class Audit:
     _pool: ConnectionPool = field(default_factory=ConnectionPool)
 
     def audit(self, names: _Names) -> None:
-        """Raises RingFileError."""
+        """Audits an account, container or object and everything in it. Raises RingFileError."""
         (self._account, self._container, self._one_object)[len(names) - 1](names)
 
     def _account(self, names: _Names) -> None:
         self.checked["accounts"] += 1
-        for container, mine, answering in self.survey.rows(names):
-            self._note_absent((*names, container), "listing of the account", mine, answering)
+        for container, listed_by, responsive in self.survey.rows(names):
+            self._note_absent((*names, container), "account listing", listed_by, responsive)
             self._container((*names, container))
 
     def _container(self, names: _Names) -> None:
@@ -75,24 +81,26 @@ class Audit:
         replies = self.survey.ask(names, "HEAD")
         indexes = {reply.headers.get(POLICY_INDEX, "") for reply in replies if reply.is_success}
         if len(indexes) > 1:
-            self.survey.note(names, None, f"its replicas have several storage policies: {', '.join(sorted(indexes))}")
+            self.survey.note(names, None, f"the replicas have different storage policies: {', '.join(sorted(indexes))}")
         index = min((int(each) for each in indexes if each.isdecimal()), default=0)
         rows = self.survey.rows(names)
         while batch := list(islice(rows, _BATCH)):
-            work = deque(((*names, name), {row.etag for row in mine.values()}) for name, mine, _ in batch)
-            for name, mine, answering in batch:
-                self._note_absent((*names, name), "listing of the container", mine, answering)
-                if len({row.etag for row in mine.values()}) > 1:
-                    self.survey.note((*names, name), None, "its container's replicas list it with several ETags")
-            self._in_turns(work, index)
+            work = deque(((*names, name), {row.etag for row in listed_by.values()}) for name, listed_by, _ in batch)
+            for name, listed_by, responsive in batch:
+                self._note_absent((*names, name), "container listing", listed_by, responsive)
+                if len({row.etag for row in listed_by.values()}) > 1:
+                    self.survey.note(
+                        (*names, name), None, "the container's replicas list this object with different ETags"
+                    )
+            self._audit_batch(work, index)
 
     def _one_object(self, names: _Names) -> None:
         replies = self.survey.found(names[:2], self.survey.ask(names[:2], "HEAD"))
         index = next((reply.headers.get(POLICY_INDEX, "0") for reply in replies), "0")
         self._object(names, set(), int(index) if index.isdecimal() else 0)
 
-    def _in_turns(self, work: deque[tuple[_Names, set[str]]], policy_index: int) -> None:
-        """All of a batch, `concurrency` at once."""
+    def _audit_batch(self, work: deque[tuple[_Names, set[str]]], policy_index: int) -> None:
+        """Audits a batch of objects, at most `concurrency` at a time."""
 
         def run() -> None:
             while work:
@@ -103,19 +111,19 @@ class Audit:
             task.join()
 
     def _object(self, names: _Names, listed: set[str], policy_index: int) -> None:
-        """listed: ETags that listings give it."""
+        """Audits one object. `listed` holds the ETags that the container listings report for it."""
         self.checked["objects"] += 1
         found = self.survey.found(names, self.survey.ask(names, "HEAD", policy_index=policy_index))
-        etags = {_bare(reply.headers.get("etag", "")) for reply in found}
+        etags = {_bare_etag(reply.headers.get("etag", "")) for reply in found}
         if len(etags) > 1:
-            self.survey.note(names, None, f"its replicas have several ETags: {', '.join(sorted(etags))}")
-        elif etags and len(listed) == 1 and not etags & {_bare(each) for each in listed}:
+            self.survey.note(names, None, f"the replicas have different ETags: {', '.join(sorted(etags))}")
+        elif etags and len(listed) == 1 and not etags & {_bare_etag(each) for each in listed}:
             # A manifest is listed with the ETag of its contents.
             if not any(ROW_ETAG in reply.headers for reply in found):
-                self.survey.note(names, None, f"its ETag is {min(etags)}, the listing says {min(listed)}")
+                self.survey.note(names, None, f"the ETag is {min(etags)}, but the listing has {min(listed)}")
         if self.downloads:
             for reply in found:
-                self._download(names, reply.node, _bare(reply.headers.get("etag", "")), policy_index)
+                self._download(names, reply.node, _bare_etag(reply.headers.get("etag", "")), policy_index)
 
     def _download(self, names: _Names, node: Node, etag: str, policy_index: int) -> None:
         ring = self.survey.ring(policy_directory("object", policy_index))
@@ -135,55 +143,74 @@ class Audit:
             finally:
                 connection.close()
         except PeerError as error:
-            self.survey.note(names, node, f"its body: {error}")
+            self.survey.note(names, node, f"cannot read the body: {error}")
             return
         if head.status != HTTPStatus.OK:
-            self.survey.note(names, node, f"it answers {head.status} to GET")
+            self.survey.note(names, node, f"GET returned status {head.status}")
         elif digest.hexdigest() != etag:
-            self.survey.note(names, node, f"the MD5 of its body is {digest.hexdigest()}, its ETag {etag}")
+            self.survey.note(names, node, f"the MD5 of the body is {digest.hexdigest()}, but the ETag is {etag}")
 
-    def _note_absent(self, names: _Names, what: str, mine: Iterable[Node], answering: Sequence[Node]) -> None:
-        present = set(mine)
-        for node in answering:
+    def _note_absent(self, names: _Names, what: str, listed_by: Iterable[Node], responsive: Sequence[Node]) -> None:
+        present = set(listed_by)
+        for node in responsive:
             if node not in present:
-                self.survey.note(names, node, f"not in this {what}")
+                self.survey.note(names, node, f"missing from this replica's {what}")
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = tool_parser(
-        "objstore-account-audit", "Whether all replicas of accounts, containers and objects are there.", _EXAMPLE
-    )
-    parser.add_argument("names", nargs="*", metavar="ACCOUNT[/CONTAINER[/OBJECT]]", help="from standard input without")
-    parser.add_argument("-c", "--concurrency", type=_count, default=50, metavar="N", help="objects at once (50)")
-    parser.add_argument(
-        "-r", "--ring-dir", type=Path, default=Path("/etc/swift"), metavar="DIR", help="rings, swift.conf (/etc/swift)"
+        "objstore-account-audit",
+        "Check that all replicas of accounts, containers and objects exist and match.",
+        _EXAMPLE,
     )
     parser.add_argument(
-        "-e", "--errors", type=Path, metavar="FILE", help="write what is not right there, a name a line"
+        "names",
+        nargs="*",
+        metavar="ACCOUNT[/CONTAINER[/OBJECT]]",
+        help="what to audit (default: read names from standard input)",
     )
-    parser.add_argument("-d", "--download", action="store_true", help="also read bodies and compare their MD5")
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument(
+        "-c",
+        "--concurrency",
+        type=_count,
+        default=50,
+        metavar="N",
+        help="number of objects to check concurrently (default: 50)",
+    )
+    parser.add_argument(
+        "-r",
+        "--ring-dir",
+        type=Path,
+        default=Path("/etc/swift"),
+        metavar="DIR",
+        help="directory with the rings and swift.conf (default: /etc/swift)",
+    )
+    parser.add_argument(
+        "-e", "--errors", type=Path, metavar="FILE", help="write the names that have problems to FILE, one per line"
+    )
+    parser.add_argument("-d", "--download", action="store_true", help="also download the bodies and verify their MD5")
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    asked = [parsed(text) for text in (arguments.names or _lines_of_stdin())]
-    if not asked:
-        raise CommandError("name an account, or pipe names in; see --help", code=USAGE)
+    paths = [parsed(text) for text in (arguments.names or _lines_of_stdin())]
+    if not paths:
+        raise CommandError("specify an account, or pass names on standard input; see --help", code=USAGE)
     cluster = load_cluster(arguments.ring_dir)
     with calling_as(identity_of(cluster)):
         survey = Survey(cluster, tool_client("account-audit", ANSWER_TIMEOUT_S))
         audit = Audit(survey, arguments.concurrency, arguments.download)
     try:
-        for names in asked:
+        for names in paths:
             audit.audit(names)
     except RingFileError as error:
         raise CommandError(str(error)) from None
-    _tell(audit, arguments, terminal)
+    _print_report(audit, arguments, terminal)
     return FAILED if survey.problems else OK
 
 
-def _tell(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> None:
+def _print_report(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> None:
     problems = audit.survey.problems
     if arguments.json:
         checked = {kind: audit.checked[kind] for kind in ("accounts", "containers", "objects")}
@@ -203,7 +230,7 @@ def _tell(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> No
 
 
 def parsed(text: str) -> _Names:
-    """The names of /v1/account/container/object, account/container, … Raises CommandError."""
+    """Splits a path such as /v1/account/container/object or account/container into names. Raises CommandError."""
     names = tuple(unquote(text, errors="surrogateescape").strip("\n").lstrip("/").split("/", 3))
     if names[0] in ("v1", "v1.0"):
         names = names[1:]
@@ -221,7 +248,7 @@ def _lines_of_stdin() -> Iterator[str]:
         yield from (line for line in typed(sys.stdin.read).split("\n") if line.strip())
 
 
-def _bare(etag: str) -> str:
+def _bare_etag(etag: str) -> str:
     return etag.strip('"').partition(";")[0]
 
 

@@ -1,7 +1,7 @@
-"""objstore-agent DIR: the agent of a node whose servers and daemons are started one by one, as by systemd.
+"""objstore-agent DIR: runs the agent of a node whose servers and daemons are started separately, as by systemd.
 
-`objstore up DIR` runs the same agent itself. Meant for a service manager: log on standard error, READY=1, RELOADING=1
-and the watchdog's sign of life to systemd.
+`objstore up DIR` runs the same agent itself. This command is meant for a service manager. It logs to standard error and
+sends READY=1, RELOADING=1 and watchdog notifications to systemd.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from objstore.runtime.worker import Program
 
 _EPILOG = """\
 example:
-  objstore-agent /var/lib/objstore      where `objstore join ... --no-up` has made this machine a node
+  objstore-agent /var/lib/objstore      after `objstore join ... --no-up` has made this machine a node
 
-Signals: SIGTERM stop, SIGHUP start anew with the files as they are.
-Exit codes: 0 stopped when asked; 78 DIR is no node of a cluster of several machines, or its files cannot be used.
+Signals: SIGTERM stops the agent; SIGHUP restarts it with the current files.
+Exit codes: 0 stopped on request; 78 DIR is not a node of a multi-machine cluster, or its files cannot be used.
 """
 
 
@@ -38,11 +38,13 @@ def main(
     stderr: TextIO | None = None,
     environ: Mapping[str, str] | None = None,
 ) -> int:
-    """Serve until SIGTERM; returns the exit code."""
+    """Serves until SIGTERM and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     parser = argparse.ArgumentParser(
         prog="objstore-agent",
-        description="The agent of a node: members, rings and drives, as the cluster's holder and its operators ask.",
+        description=(
+            "Run a node's agent, which manages members, rings and drives for the ring coordinator and for operators."
+        ),
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -57,8 +59,8 @@ def _serve(directory: ClusterDirectory) -> int:
         if program is None:
             raise CannotStart(
                 [
-                    f"{directory.etc / MEMBERS_FILE}: is missing: {directory.root} is no node of a cluster of several "
-                    "machines; see: objstore join --help"
+                    f"{directory.etc / MEMBERS_FILE} is missing, so {directory.root} is not a node of a "
+                    "multi-machine cluster; see: objstore join --help"
                 ]
             )
         return [program]
@@ -66,14 +68,14 @@ def _serve(directory: ClusterDirectory) -> int:
     process.set_title(agent.ROLE, "-", str(directory.root))
     logs.log_to_stderr()
     try:
-        # rsync's locks lie there; `objstore up` has it made for its own.
+        # rsync keeps its lock files here. `objstore up` creates this directory itself.
         directory.run.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # The daemons' units may write there, but not make it.
+        # The daemons' systemd units may write to these directories but cannot create them.
         for node in directory.node_names():
             directory.cache(node).mkdir(parents=True, exist_ok=True)
         return Supervisor(plan, Options(str(directory.root)), say=lambda text: None).run()
     except OSError as error:
-        raise CommandError(f"{error.filename}: cannot be made ({error.strerror})") from None
+        raise CommandError(f"{error.filename}: cannot be created ({error.strerror})") from None
     except CannotStart as error:
         raise CommandError(*error.lines) from None
 

@@ -1,11 +1,12 @@
-"""What every daemon's command does: check its ini file, then run its pass once, or under a supervisor for good.
+"""The implementation of every daemon's command: it checks the ini file, then runs one pass or a supervised loop.
 
-A daemon whose settings want several workers gets as many processes, each with a share of the disks; the supervisor
-starts again what dies of them, and --once ends when all have ended.
+A daemon that is configured with several workers runs that many processes, each with a share of the drives. The
+supervisor restarts those that die, and --once returns when all have finished.
 
-Meant for a service manager: log on standard error (or log_file), READY=1, STOPPING=1, RELOADING=1 and WATCHDOG=1 to
-systemd. SIGHUP reads the file and swift.conf again: a new process takes over, and the old one ends. SIGTERM ends
-everything within two seconds: jobs under way are cut off after one, which every job can bear (daemon/pass_.py).
+The command is meant for a service manager. It logs to standard error (or log_file) and sends READY=1, STOPPING=1,
+RELOADING=1 and WATCHDOG=1 to systemd. SIGHUP rereads the file and swift.conf, and a new process replaces the old one.
+SIGTERM stops everything within two seconds. Running jobs are interrupted after one second, which every job must
+tolerate (daemon/pass_.py).
 """
 
 from __future__ import annotations
@@ -42,13 +43,13 @@ _GRACE_S = 1.3
 _REFUSED = "refused"
 _EPILOG = """\
 example:
-  objstore-{name} /etc/swift/{role}.conf                              until SIGTERM
-  objstore-{name} /etc/swift/{role}.conf --once --devices sdb1,sdc1   one pass over two disks
+  objstore-{name} /etc/swift/{role}.conf                              run until SIGTERM
+  objstore-{name} /etc/swift/{role}.conf --once --devices sdb1,sdc1   run one pass over two drives
 
-Settings: [{name}] of CONF; all of them, with their defaults, stand in etc/{role}.conf-sample.
-Signals: SIGTERM stop, SIGHUP read the configuration again.
-Exit codes: 0 stopped when asked, or with --once: all was done; 1 with --once: something failed (see the log);
-78 the configuration cannot be used (each problem is one line).
+Settings are read from section [{name}] of CONF. etc/{role}.conf-sample lists them all with their defaults.
+Signals: SIGTERM stops the daemon; SIGHUP reloads the configuration.
+Exit codes: 0 stopped on request, or the --once pass was complete; 1 the --once pass had failures (see the log);
+78 the configuration cannot be used (one line per problem).
 """
 
 
@@ -59,7 +60,7 @@ def run_daemon(
     stderr: TextIO | None,
     environ: Mapping[str, str] | None,
 ) -> int:
-    """The command objstore-<name>; returns the exit code."""
+    """Runs the command objstore-<name> and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     arguments = _parser(name).parse_args(list(sys.argv[1:] if argv is None else argv))
     scope = Scope(arguments.devices, arguments.partitions, arguments.policies)
@@ -77,16 +78,18 @@ def run_daemon(
 def _parser(name: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=f"objstore-{name}",
-        description=f"The daemon {name} of a storage node, from the node's ini file or conf.d directory.",
+        description=f"Run the {name} daemon of a storage node, configured by an ini file or a conf.d directory.",
         epilog=_EPILOG.format(name=name, role=role_of(name)),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("conf", metavar="CONF", type=Path, help="an ini file, or a directory of *.conf files")
-    parser.add_argument("--once", action="store_true", help="one pass, then end")
-    parser.add_argument("--verbose", action="store_true", help="log everything, whatever log_level says")
-    parser.add_argument("--devices", type=_names, metavar="A,B", help="only these devices")
-    parser.add_argument("--partitions", type=_numbers, metavar="1,2", help="only these partitions")
-    parser.add_argument("--policies", type=_numbers, metavar="0,1", help="only these storage policies, by index")
+    parser.add_argument("--once", action="store_true", help="run one pass and exit")
+    parser.add_argument("--verbose", action="store_true", help="log at debug level, regardless of log_level")
+    parser.add_argument("--devices", type=_names, metavar="A,B", help="process only these drives")
+    parser.add_argument("--partitions", type=_numbers, metavar="1,2", help="process only these partitions")
+    parser.add_argument(
+        "--policies", type=_numbers, metavar="0,1", help="process only these storage policies, by index"
+    )
     return parser
 
 
@@ -114,12 +117,12 @@ def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Ter
     if len(workers) == 1:
         report = _pass(plan, scope, None)
     else:
-        report = _together(results_of([partial(_reported_pass, plan, scope, share) for share in workers]))
+        report = _merge_reports(results_of([partial(_reported_pass, plan, scope, share) for share in workers]))
     summary = " ".join(f"{key}={count}" for key, count in sorted(report.counts.items()))
     terminal.say(f"{name}: {report.job_count} jobs in {report.elapsed_s:.1f} s {summary}".rstrip())
     if not report.is_complete:
         failures = report.counts.get(FAILURES, 0)
-        terminal.complain(f"{name}: not everything was done ({failures} failures; see the log)")
+        terminal.complain(f"{name}: the pass was incomplete ({failures} failures; see the log)")
     return OK if report.is_complete else FAILED
 
 
@@ -129,15 +132,18 @@ def _pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> PassRepo
 
 
 def _reported_pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> dict[str, Any]:
-    """One process of several: run its share of a pass; the report for the parent, as JSON values."""
+    """Runs one worker's share of a pass and returns the report for the parent process as JSON values."""
     try:
         return asdict(_pass(plan, scope, share))
     except CannotStart as error:
         return {_REFUSED: error.lines}
 
 
-def _together(results: Sequence[dict[str, Any] | None]) -> PassReport:
-    """One report of all processes; one that died has not done its part. Raises CannotStart when one could not start."""
+def _merge_reports(results: Sequence[dict[str, Any] | None]) -> PassReport:
+    """Merges the workers' reports.
+
+    A worker that died counts as a failure. Raises CannotStart if one could not start.
+    """
     for each in results:
         if each is not None and _REFUSED in each:
             raise CannotStart(each[_REFUSED])
@@ -173,7 +179,7 @@ def _supervise(name: str, read: Callable[[], DaemonPlan], scope: Scope) -> int:
 
 
 def _read(name: str, path: Path, is_verbose: bool) -> DaemonPlan:
-    """The daemon's section of the file, when the file and swift.conf can be used. Raises ConfigError."""
+    """Reads the daemon's section of the file. Raises ConfigError if the file or swift.conf cannot be used."""
     server = read_server(path, role_of(name), "-")
     load_cluster(server.swift_dir)
     if is_verbose:

@@ -1,7 +1,8 @@
-"""objstore-dispersion-report: how many of the samples' copies are where the rings say (B5.7).
+"""objstore-dispersion-report: reports how many replicas of the samples are where the rings place them.
 
-The samples' names come from the cluster's own listings; then every primary of each is asked, and nobody else: a copy
-on a handoff is not where it belongs. What populate made is not changed. The JSON has the fields of Swift's report.
+The command takes the samples' names from the cluster's listings and queries the primaries of each. It does not query
+handoffs, because a replica on a handoff is not in its place. It changes nothing. The JSON output has the same fields as
+Swift's report.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ examples:
   objstore-dispersion-report /etc/swift/dispersion.conf -j
   objstore-dispersion-report -P silver --object-only -p
 
-Exit codes: 0 every copy is where it belongs; 1 some are not, or there are no samples (populate first); 78 the
-configuration or the rings cannot be used.
+Exit codes: 0 all replicas are in place; 1 some are missing, or there are no samples (run objstore-dispersion-populate
+first); 78 the configuration or the rings cannot be used.
 """
 ANSWER_TIMEOUT_S = 15.0
 _WORDS = ("zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
@@ -40,8 +41,12 @@ _WORDS = ("zero", "one", "two", "three", "four", "five", "six", "seven", "eight"
 
 @dataclass(slots=True)
 class Dispersion:
-    """Of one ring. missing: partition → copies of it that were not found. overlapping: samples that share a partition
-    with another; they are not counted again. errors: for --debug."""
+    """The result for one ring.
+
+    overlapping: Samples that share a partition with another sample. They are not counted twice.
+    missing: The number of missing replicas, by partition.
+    errors: Messages for --debug.
+    """
 
     kind: str
     ring: Ring
@@ -68,7 +73,7 @@ class Dispersion:
         return self.samples > 0 and not self.missing
 
     def by_missing(self) -> list[tuple[str, int]]:
-        """(one, two, … or all, partitions that lack so many), the most lacking last."""
+        """Returns (number of missing replicas as a word or "all", number of partitions), with the worst case last."""
         counts: Counter[int] = Counter()
         lost = 0
         for partition, lacking in self.missing.items():
@@ -81,11 +86,13 @@ class Dispersion:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-dispersion-report", "How many copies are where the rings say, by samples.", _EXAMPLE)
+    parser = tool_parser(
+        "objstore-dispersion-report", "Report how many replicas of the samples are on their primary drives.", _EXAMPLE
+    )
     add_arguments(parser)
-    parser.add_argument("-d", "--debug", action="store_true", help="every copy that was not found, and where")
-    parser.add_argument("-j", "--dump-json", "--json", action="store_true", help="for a script")
-    parser.add_argument("-p", "--partitions", action="store_true", help="the partitions that lack copies")
+    parser.add_argument("-d", "--debug", action="store_true", help="list each missing replica and its location")
+    parser.add_argument("-j", "--dump-json", "--json", action="store_true", help="print JSON")
+    parser.add_argument("-p", "--partitions", action="store_true", help="list the partitions with missing replicas")
     return parser
 
 
@@ -105,12 +112,12 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         for text in each.errors if arguments.debug else ():
             terminal.complain(f"ERROR: {text}")
         if not each.samples:
-            terminal.complain(f"{each.kind}: there are no samples; make some: objstore-dispersion-populate")
+            terminal.complain(f"{each.kind}: there are no samples; create them with: objstore-dispersion-populate")
     return OK if all(each.is_whole for each in reports) else FAILED
 
 
 def _reports(setup: Setup) -> Iterator[Dispersion]:
-    """Raises ClientError."""
+    """Yields a report for the container ring and for each selected object ring. Raises ClientError."""
     account = setup.account.name
     if setup.containers:
         names = [row.name for row in setup.account.containers(PREFIX) if is_container_sample(row.name)]
@@ -124,7 +131,7 @@ def _reports(setup: Setup) -> Iterator[Dispersion]:
 
 
 def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: Ring, policy_index: int) -> Dispersion:
-    """Ask every primary of every sample."""
+    """Queries every primary of every sample."""
     result = Dispersion(kind, ring)
     with calling_as(identity_of(setup.cluster)):
         client = tool_client("dispersion-report", ANSWER_TIMEOUT_S)
@@ -142,7 +149,7 @@ def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: 
 
     def run() -> None:
         while work:
-            _look(result, survey, *work.popleft(), policy_index)
+            _check_sample(result, survey, *work.popleft(), policy_index)
 
     for task in [green.spawn(run) for _ in range(min(setup.settings.concurrency, len(work)))]:
         task.join()
@@ -150,7 +157,9 @@ def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: 
     return result
 
 
-def _look(result: Dispersion, survey: Survey, partition: int, names: tuple[str, ...], policy_index: int) -> None:
+def _check_sample(
+    result: Dispersion, survey: Survey, partition: int, names: tuple[str, ...], policy_index: int
+) -> None:
     replies = survey.ask(names, "HEAD", policy_index=policy_index)
     found = sum(reply.is_success for reply in replies)
     result.copies_found += found
@@ -159,12 +168,12 @@ def _look(result: Dispersion, survey: Survey, partition: int, names: tuple[str, 
         result.missing[partition] = len(replies) - found
     for reply in replies:
         if not reply.is_success:
-            said = f"returned a {reply.status}" if reply.status else reply.problem
-            result.errors.append(f"{where(reply.node)} {said}")
+            output = f"returned a {reply.status}" if reply.status else reply.problem
+            result.errors.append(f"{where(reply.node)} {output}")
 
 
 def as_json(found: Dispersion, with_partitions: bool) -> dict[str, object]:
-    said: dict[str, object] = {
+    output: dict[str, object] = {
         "retries": found.retries,
         "overlapping": found.overlapping,
         "missing_one": 0,
@@ -176,26 +185,26 @@ def as_json(found: Dispersion, with_partitions: bool) -> dict[str, object]:
         "pct_found": found.pct_found,
     }
     if with_partitions:
-        said["partitions"] = sorted(found.missing)
-    return said
+        output["partitions"] = sorted(found.missing)
+    return output
 
 
 def lines(found: Dispersion, with_partitions: bool) -> Sequence[str]:
     noun = found.kind.partition(":")[0]
-    said = [] if noun == found.kind else [f"Using storage policy: {found.kind.partition(':')[2]}"]
-    said.append(
+    output = [] if noun == found.kind else [f"Using storage policy: {found.kind.partition(':')[2]}"]
+    output.append(
         f"Queried {found.samples} {noun}s for dispersion reporting, {found.elapsed_s:.0f}s, {found.retries} retries"
     )
     if found.overlapping:
-        said.append(f"There were {found.overlapping} overlapping partitions")
+        output.append(f"There were {found.overlapping} overlapping partitions")
     for word, count in found.by_missing():
         copies = "all copies" if word == "all" else "one copy" if word == "one" else f"{word} copies"
-        said.append(f"{'!!! ' if word == 'all' else ''}There were {count} partitions missing {copies}.")
-    said.append(f"{found.pct_found:.2f}% of {noun} copies found ({found.copies_found} of {found.copies_expected})")
-    said.append(f"Sample represents {found.pct_sampled:.2f}% of the {noun} partition space")
+        output.append(f"{'!!! ' if word == 'all' else ''}There were {count} partitions missing {copies}.")
+    output.append(f"{found.pct_found:.2f}% of {noun} copies found ({found.copies_found} of {found.copies_expected})")
+    output.append(f"Sample represents {found.pct_sampled:.2f}% of the {noun} partition space")
     if with_partitions and found.missing:
-        said.append(f"Missing {noun} partitions: {' '.join(map(str, sorted(found.missing)))}")
-    return said
+        output.append(f"Missing {noun} partitions: {' '.join(map(str, sorted(found.missing)))}")
+    return output
 
 
 def _word(number: int) -> str:

@@ -1,4 +1,4 @@
-"""What both dispersion tools begin with: their options, dispersion.conf, the cluster, a client, the policies meant."""
+"""The setup that both dispersion tools share: options, dispersion.conf, the cluster, a client and the policies."""
 
 from __future__ import annotations
 
@@ -22,7 +22,11 @@ DEFAULT_CONF = Path("/etc/swift/dispersion.conf")
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """policies: whose object rings are meant; containers, objects: what is asked about."""
+    """The configuration of a dispersion run.
+
+    policies: The policies whose object rings are sampled.
+    containers, objects: Whether each kind of sample is included.
+    """
 
     settings: DispersionSettings
     cluster: Cluster
@@ -32,7 +36,7 @@ class Setup:
     objects: bool
 
     def ring(self, name: str) -> Ring:
-        """Raises CommandError."""
+        """Loads a ring by name. Raises CommandError."""
         try:
             return load(self.cluster.swift_dir / f"{name}.ring.gz")
         except RingFileError as error:
@@ -40,16 +44,23 @@ class Setup:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("conf", nargs="?", type=Path, default=DEFAULT_CONF, help=f"({DEFAULT_CONF})")
+    parser.add_argument(
+        "conf", nargs="?", type=Path, default=DEFAULT_CONF, help=f"configuration file (default: {DEFAULT_CONF})"
+    )
     only = parser.add_mutually_exclusive_group()
-    only.add_argument("--container-only", action="store_true", help="nothing about objects")
-    only.add_argument("--object-only", action="store_true", help="nothing about containers")
-    parser.add_argument("-P", "--policy-name", metavar="NAME", help="objects of this policy only (of all)")
-    parser.add_argument("--insecure", action="store_true", help="do not check the proxy's certificate")
+    only.add_argument("--container-only", action="store_true", help="skip objects")
+    only.add_argument("--object-only", action="store_true", help="skip containers")
+    parser.add_argument(
+        "-P", "--policy-name", metavar="NAME", help="only objects of this policy (default: all policies)"
+    )
+    parser.add_argument("--insecure", action="store_true", help="do not verify the proxy's certificate")
 
 
 def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_deprecated: bool) -> Setup:
-    """containers, objects: the settings that turn each off. Raises ConfigError, CommandError."""
+    """Loads the configuration. Raises ConfigError or CommandError.
+
+    containers, objects: The names of the settings that enable each kind of sample.
+    """
     settings = load_dispersion(arguments.conf)
     cluster = load_cluster(Path(settings.swift_dir))
     login = PasswordV1(settings.auth_url, settings.auth_user, settings.auth_key)
@@ -65,7 +76,7 @@ def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_d
 
 
 def _policies(cluster: Cluster, name: str | None, with_deprecated: bool) -> tuple[Policy, ...]:
-    """The one of a name, or all, the default first."""
+    """Returns the named policy, or all policies with the default first."""
     policies = cluster.policies
     if name is not None:
         policy = policies.by_name(name)

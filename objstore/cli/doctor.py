@@ -1,4 +1,4 @@
-"""objstore doctor DIR: what is wrong with this machine or its configuration, and the one line that mends it."""
+"""objstore doctor DIR: finds problems with a node or its configuration, and suggests a one-line fix for each."""
 
 from __future__ import annotations
 
@@ -30,14 +30,17 @@ example:
   objstore doctor ~/cluster
   objstore doctor --conf /etc/swift --json
 
-Writes one small file on every disk and removes it. Exit code 0: nothing is wrong; 1: findings; 78: no cluster.
+The check writes one small file to every drive and removes it again.
+Exit codes: 0 no problems found; 1 problems found; 78 no cluster in DIR.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory")
-    parser.add_argument("--conf", metavar="DIR", type=Path, help="this machine's configuration, e.g. /etc/swift")
-    parser.add_argument("--json", action="store_true", help="one JSON object")
+    parser.add_argument(
+        "--conf", metavar="DIR", type=Path, help="this node's configuration directory, such as /etc/swift"
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -49,28 +52,29 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     else:
         directory = directory_of(arguments)
         if not directory.exists:
-            raise CommandError(f"{directory.root}: no cluster here; make one with: objstore up {directory.root}")
+            raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
         findings, allowed, clock = of_directory(directory)
         rsync = admitted_to_rsync(directory)
     if arguments.json:
         found = [dataclasses.asdict(each) for each in findings]
-        said = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
-        terminal.say(json.dumps(said, indent=2))
+        report = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
+        terminal.say(json.dumps(report, indent=2))
     else:
         if allowed:
-            terminal.say(f"storage servers admit: {' '.join(allowed)}, and this machine")
+            terminal.say(f"storage servers admit: {' '.join(allowed)}, and this node")
         if rsync:
             terminal.say(f"rsync admits: {' '.join(rsync)}")
         terminal.say(clock)
         for each in findings:
             terminal.say(f"{each.what}: {each.text}; {each.fix}")
         if not findings:
-            terminal.say("nothing is wrong")
+            terminal.say("no problems found")
     return FAILED if findings else OK
 
 
 def of_directory(directory: ClusterDirectory) -> tuple[list[Finding], list[str], str]:
-    """Of the cluster in a directory: (what is wrong, whom its storage servers admit, about the clock)."""
+    """Checks a cluster directory and returns (findings, addresses that the storage servers admit, clock
+    description)."""
     try:
         control.ask(directory.run, {"do": "status"})
         is_running = True
@@ -78,15 +82,15 @@ def of_directory(directory: ClusterDirectory) -> tuple[list[Finding], list[str],
         is_running = False
     servers, problems, _ = checked(directory)
     findings = [
-        *(_of_configuration(problems)),
+        *(_configuration_findings(problems)),
         *of_modes([directory.swift_conf, directory.proxy_conf, *(directory.etc / name for name in SECRET_FILES)]),
-        *_of_servers(servers, is_running),
+        *_check_servers(servers, is_running),
     ]
     return findings, admitted(servers), shown_clock(servers)
 
 
 def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
-    """As of_directory, of the servers whose files lie in one directory, as on a node of its own."""
+    """Checks the servers that one directory such as /etc/swift configures. The result is as for examine_directory()."""
     if not conf.is_dir():
         raise CommandError(f"{conf}: expected a directory with swift.conf and the servers' files")
     servers: list[ServerFile] = []
@@ -108,11 +112,11 @@ def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
     except ConfigError as error:
         problems += map(str, error.problems)
     modes = of_modes([conf / "swift.conf", conf / "proxy-server.conf"])
-    findings = [*_of_configuration(problems), *modes, *_of_servers(servers, None)]
+    findings = [*_configuration_findings(problems), *modes, *_check_servers(servers, None)]
     return findings, admitted(servers), shown_clock(servers)
 
 
-def _of_servers(servers: list[ServerFile], is_running: bool | None) -> list[Finding]:
+def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[Finding]:
     return [
         *of_clock(),
         *of_other_clocks(servers),
@@ -125,6 +129,6 @@ def _of_servers(servers: list[ServerFile], is_running: bool | None) -> list[Find
     ]
 
 
-def _of_configuration(problems: Iterable[str]) -> list[Finding]:
-    """One line each already says what was expected where."""
-    return [Finding("configuration", line, "edit it, then: objstore config check") for line in problems]
+def _configuration_findings(problems: Iterable[str]) -> list[Finding]:
+    """Converts configuration problems to findings. Each line already states what was expected and where."""
+    return [Finding("configuration", line, "correct the file, then run: objstore config check") for line in problems]

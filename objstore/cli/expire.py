@@ -1,4 +1,4 @@
-"""objstore expire: have an object delete itself at some moment, or never."""
+"""objstore expire: sets or clears the expiry time of an object."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from objstore.client.place import Place
 
 EXAMPLE = """\
 example:
-  objstore expire photos/draft.jpg 7d             it deletes itself in seven days
-  objstore expire photos/draft.jpg 2027-01-31     or at that moment, UTC
+  objstore expire photos/draft.jpg 7d             delete the object in seven days
+  objstore expire photos/draft.jpg 2027-01-31     delete it on this date (UTC)
   objstore expire photos/draft.jpg never
 
-What else is known of the object stays.
-Exit code 0: done; 1: it could not be done.
+The object's other metadata is preserved.
+Exit codes: 0 success; 1 failure.
 """
 _NEVER = "never"
 _DELETE_AT = "x-delete-at"
@@ -47,9 +47,9 @@ def _expire(account: Account, where: Place, at_s: int | None, terminal: Terminal
     headers = account.head(where.path)
     if headers is None:
         raise CommandError(nothing_there(where), code=FAILED)
-    # A POST replaces them all.
+    # A POST replaces all metadata, so the existing headers are sent again.
     kept = {name: value for name, value in own_headers(headers).items() if name != _DELETE_AT}
     account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
-    when = "stays" if at_s is None else f"deletes itself at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
+    when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
     terminal.say(printable(f"{where} {when}"))
     return OK

@@ -1,7 +1,8 @@
-"""objstore-object-info: what one file of an object says, and whether its body is what was written (B5.8).
+"""objstore-object-info: shows the metadata of one object file and verifies its body.
 
-Reads a .data, .meta or .ts file: name, times, metadata by kind, digest of the body; with swift.conf and the ring at
-hand also whether it lies where it belongs. Changes nothing, quarantines nothing.
+The command reads a .data, .meta or .ts file and prints the name, the timestamps, the metadata by kind and the digest of
+the body. If swift.conf and the ring are available, it also checks that the file is in the right place. It does not
+change or quarantine anything.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ _EXAMPLE = """\
 example:
   objstore-object-info /srv/node/sdb1/objects/1234/abc/0123…abc/1700000000.00000.data
 
-Exit codes: 0; 1 the file is not what was written, or does not belong where it lies; 78 it cannot be read.
+Exit codes: 0 success; 1 the file is corrupt or misplaced; 78 the file cannot be read.
 """
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
 _POLICY_DIRECTORY = re.compile(r"objects(?:-(\d+))?\Z")
@@ -41,8 +42,11 @@ _OWN = ("content-length", "content-type", "etag", "x-timestamp")
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """One file. problems: each a sentence; none when all that could be checked is right. digest: MD5 of the body, ""
-    when it was not read."""
+    """The result of inspecting one object file.
+
+    digest: The MD5 of the body, or "" if the body was not read.
+    problems: One sentence per problem. It is empty if all checks passed.
+    """
 
     path: Path
     size: int
@@ -53,15 +57,17 @@ class Found:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser(
-        "objstore-object-info", "What one file of an object says, and whether its body is what was written.", _EXAMPLE
-    )
-    parser.add_argument("file", type=Path, metavar="FILE", help="a .data, .meta or .ts file of a hash directory")
+    parser = tool_parser("objstore-object-info", "Show the metadata of one object file and verify its body.", _EXAMPLE)
+    parser.add_argument("file", type=Path, metavar="FILE", help="a .data, .meta or .ts file in a hash directory")
     parser.add_argument("-n", "--no-check-etag", action="store_true", help="do not read the body")
     parser.add_argument(
-        "-d", "--swift-dir", type=Path, metavar="DIR", help=f"rings and swift.conf ({DEFAULT_SWIFT_DIR}, if there)"
+        "-d",
+        "--swift-dir",
+        type=Path,
+        metavar="DIR",
+        help=f"directory with the rings and swift.conf (default: {DEFAULT_SWIFT_DIR}, if it exists)",
     )
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -92,27 +98,27 @@ def _digest(path: Path) -> str:
 
 
 def _damage(path: Path, size: int, metadata: Metadata, digest: str) -> list[str]:
-    """Problems of the file itself: where it is not as it was written."""
+    """Returns the differences between the file's contents and its metadata."""
     if path.suffix != DATA:
         return []
     problems = []
     stated = metadata.headers.get("content-length")
     if stated != str(size):
-        problems.append(f"it holds {size} bytes, its metadata says {stated}")
+        problems.append(f"the file has {size} bytes, but its Content-Length is {stated}")
     etag = metadata.headers.get("etag", "").strip('"')
     if digest and digest != etag:
-        problems.append(f"the MD5 of its body is {digest}, its metadata says {etag}")
+        problems.append(f"the MD5 of the body is {digest}, but the ETag is {etag}")
     return problems
 
 
 def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict[str, object], list[str]]:
-    """(what is known of where it belongs, what is wrong about where it lies). Without swift.conf nothing is known."""
+    """Returns where the file belongs, and the problems with its actual location. Both are empty without swift.conf."""
     if swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists():
         return {}, []
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     digest = load_cluster(swift_dir).secrets.digest(*metadata.name.split("/", 3)[1:])
     place: dict[str, object] = {"hash": digest.hex()}
-    problems = [] if path.parent.name == digest.hex() else [f"its name hashes to {digest.hex()}"]
+    problems = [] if path.parent.name == digest.hex() else [f"the file is misplaced: its name hashes to {digest.hex()}"]
     policy = _POLICY_DIRECTORY.match(path.parents[3].name) if len(path.parents) > 3 else None
     if policy is not None:
         index = int(policy[1] or 0)
@@ -124,12 +130,12 @@ def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict
         devices = [f"{node.address[0]}:{node.address[1]}/{node.name}" for node in ring.primaries(partition)]
         place |= {"policy_index": index, "partition": partition, "primaries": devices}
         if path.parents[2].name != str(partition):
-            problems.append(f"it belongs into partition {partition}")
+            problems.append(f"the file belongs in partition {partition}")
     return place, problems
 
 
-def _sorted_out(headers: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Metadata by kind, the file's own headers left out."""
+def _grouped_metadata(headers: Mapping[str, str]) -> dict[str, dict[str, str]]:
+    """Groups the metadata by kind, omitting the headers that describe the file itself."""
     kinds: dict[str, dict[str, str]] = {"system": {}, "transient system": {}, "user": {}, "other": {}}
     prefixes = {
         "x-object-sysmeta-": "system",
@@ -144,7 +150,7 @@ def _sorted_out(headers: Mapping[str, str]) -> dict[str, dict[str, str]]:
 
 
 def _readable(wsgi_text: str) -> str:
-    """Header text for a person: UTF-8 as what it means, anything else marked."""
+    """Decodes a WSGI header string as UTF-8 for display, replacing invalid bytes."""
     return wsgi_text.encode("latin-1", "replace").decode("utf-8", "replace")
 
 
@@ -156,7 +162,7 @@ def _as_json(found: Found) -> dict[str, object]:
         **{name.replace("-", "_"): headers[name] for name in _OWN if name in headers},
         "size": found.size,
         "body_md5": found.digest or None,
-        "metadata": _sorted_out(headers),
+        "metadata": _grouped_metadata(headers),
         **found.place,
         "problems": list(found.problems),
     }
@@ -174,7 +180,7 @@ def _lines(found: Found) -> list[str]:
     for name, value in found.place.items():
         text = " ".join(map(str, value)) if isinstance(value, list) else value
         lines.append(f"{name.replace('_', ' ').capitalize():<15}{text}")
-    for kind, items in _sorted_out(headers).items():
+    for kind, items in _grouped_metadata(headers).items():
         lines.append(f"{kind.capitalize()} metadata:")
         lines += [f"  {name}: {value}" for name, value in items.items()] or ["  none"]
     return lines

@@ -1,8 +1,8 @@
-"""objstore-orphans: our processes that nothing on this machine manages any more (B5.9).
+"""objstore-orphans: lists objstore processes on this node that nothing manages.
 
-A process belongs to somebody when it descends from one that a pid file names, that runs in a systemd service, or that
-is the supervisor of `objstore up`. What makes a single pass (once) is somebody's as well. Everything else of our title
-is an orphan: started by hand, or its pid file was lost.
+A process is managed if it descends from a process that a pid file names, that runs in a systemd service, or that is the
+supervisor of `objstore up`. A process that runs a single pass (--once) also counts as managed. Every other process with
+an objstore title is an orphan, which was started by hand or has lost its pid file.
 """
 
 from __future__ import annotations
@@ -22,23 +22,30 @@ from objstore.runtime.process_table import ONCE, OurProcess, indexed, ours, root
 
 _EXAMPLE = """\
 examples:
-  objstore-orphans                  those that have run for a day
-  objstore-orphans -a 2 -k TERM     end those that have run for two hours
+  objstore-orphans                  list orphans that have run for at least a day
+  objstore-orphans -a 2 -k TERM     terminate orphans that have run for at least two hours
 
-Exit codes: 0; 1 one of them could not be signalled.
+Exit codes: 0 success; 1 a process could not be signalled.
 """
 _SUPERVISOR = "supervisor"
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-orphans", "Processes of this machine that nothing manages.", _EXAMPLE)
-    parser.add_argument("-a", "--age", type=hours, default=24.0, metavar="HOURS", help="at least so long (24)")
-    parser.add_argument("-k", "--kill", type=_signal, metavar="SIGNAL", help="send them this signal: TERM, 15, …")
-    parser.add_argument("-w", "--wide", action="store_true", help="whole lines, not 80 characters")
+    parser = tool_parser("objstore-orphans", "List unmanaged objstore processes on this node.", _EXAMPLE)
     parser.add_argument(
-        "-r", "--run-dir", type=Path, default=DEFAULT_RUN_DIR, metavar="DIR", help=f"pid files ({DEFAULT_RUN_DIR})"
+        "-a", "--age", type=hours, default=24.0, metavar="HOURS", help="minimum age in hours (default: 24)"
     )
-    parser.add_argument("--json", action="store_true", help="for a script")
+    parser.add_argument("-k", "--kill", type=_signal, metavar="SIGNAL", help="send them this signal: TERM, 15, …")
+    parser.add_argument("-w", "--wide", action="store_true", help="do not truncate lines at 80 characters")
+    parser.add_argument(
+        "-r",
+        "--run-dir",
+        type=Path,
+        default=DEFAULT_RUN_DIR,
+        metavar="DIR",
+        help=f"directory of the pid files (default: {DEFAULT_RUN_DIR})",
+    )
+    parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
 
@@ -51,7 +58,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def orphans(processes: Sequence[OurProcess], managed: Collection[int], age_s: float) -> list[OurProcess]:
-    """Those of at least that age whom nobody manages. managed: what pid files say. Pure."""
+    """Returns the unmanaged processes that are at least age_s old. `managed` holds the pids from the pid files."""
     by_pid = indexed(processes)
     return [
         each
@@ -70,11 +77,11 @@ def _is_managed(root: OurProcess, managed: Collection[int]) -> bool:
 
 
 def _signalled(one: OurProcess, number: signal.Signals, terminal: Terminal) -> bool:
-    """Whether it got the signal, or has ended in the meantime."""
+    """Sends the signal and returns whether it was delivered or the process had already exited."""
     try:
         send_if(one.pid, number, lambda process: process.title == one.title)
     except PermissionError:
-        terminal.complain(f"{one.pid}: it belongs to another user; try as root")
+        terminal.complain(f"{one.pid}: the process belongs to another user; try as root")
         return False
     return True
 

@@ -1,6 +1,6 @@
-"""The DIR argument that most commands have, and what it must be.
+"""The DIR argument of the cluster commands and its validation.
 
-Those that administer take the address of a console as well, from any machine (console_login.py).
+The administrative commands also accept the address of a console, from any host (cli/console_login.py).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime import control
 
 SCHEMES = ("http://", "https://")
-"""What the address of a console begins with."""
+"""The prefixes that identify the address of a console."""
 
 
 def add_directory(parser: argparse.ArgumentParser) -> None:
@@ -25,24 +25,32 @@ def add_directory(parser: argparse.ArgumentParser) -> None:
 
 def _directory(text: str) -> Path:
     if text.startswith(SCHEMES):
-        raise argparse.ArgumentTypeError(f"{text}: expected a directory: this is done on the cluster's own machine")
+        raise argparse.ArgumentTypeError(
+            f"{text}: expected a directory; this command must be run on a node of the cluster"
+        )
     return Path(text)
 
 
 def add_cluster(parser: argparse.ArgumentParser) -> None:
-    """DIR or an address: arguments.directory is a Path or a text then."""
-    help_ = "the cluster's directory, or from another machine the address of its console, https://HOST:PORT"
+    """Adds an argument for a directory or a console address. arguments.directory is then a Path or a str."""
+    help_ = "the cluster's directory, or the address of its console (https://HOST:PORT) for remote access"
     parser.add_argument("directory", metavar="DIR", type=_cluster, help=help_)
-    group = parser.add_argument_group("with the address of a console")
+    group = parser.add_argument_group("remote access through a console")
     group.add_argument(
-        "--as", dest="login_user", metavar="ACCOUNT:USER", help="who administers all accounts (ST_USER; key: ST_KEY)"
+        "--as",
+        dest="login_user",
+        metavar="ACCOUNT:USER",
+        help="a cluster administrator (default: $ST_USER); the key is read from $ST_KEY",
     )
-    group.add_argument("--cacert", metavar="FILE", help="believe these certificates, in PEM (OS_CACERT)")
-    group.add_argument("--insecure", action="store_true", help="do not check the console's certificate")
+    group.add_argument("--cacert", metavar="FILE", help="trust the certificates in this PEM file (default: $OS_CACERT)")
+    group.add_argument("--insecure", action="store_true", help="do not verify the console's certificate")
 
 
 def _cluster(text: str) -> Path | str:
-    """Of an address no more than its beginning: it may be that of a page."""
+    """Parses a directory or a console address.
+
+    Only the origin of an address is kept, because it may be a page's URL.
+    """
     if not text.startswith(SCHEMES):
         return Path(text)
     scheme, _, rest = text.partition("://")
@@ -53,33 +61,36 @@ def _cluster(text: str) -> Path | str:
 
 
 def directory_of(arguments: argparse.Namespace) -> ClusterDirectory:
-    """DIR with its real path, so that every process of the cluster says the same name."""
+    """Returns DIR with its resolved path, so that all processes of the cluster use the same name."""
     return ClusterDirectory(arguments.directory.expanduser().resolve())
 
 
 def shown_name(arguments: argparse.Namespace) -> str:
-    """How another command names the same cluster."""
+    """Returns the argument with which a suggested command can name the same cluster."""
     is_directory = isinstance(arguments.directory, Path)
     return str(directory_of(arguments).root) if is_directory else arguments.directory
 
 
 def existing(arguments: argparse.Namespace) -> ClusterDirectory:
-    """DIR, which must hold a cluster and be no address."""
+    """Returns DIR. Raises CommandError if it is a console address or does not contain a cluster."""
     if not isinstance(arguments.directory, Path):
-        raise CommandError(f"{arguments.directory}: this is done on a node, by its directory", code=USAGE)
+        raise CommandError(
+            f"{arguments.directory}: this command must be run on a node, with the node's directory", code=USAGE
+        )
     if getattr(arguments, "login_user", None):
         raise CommandError(
-            "--as goes with the address of a console: of a directory, whoever may change its files is in charge",
+            "--as applies only to the address of a console; access to a directory is controlled by its "
+            "file permissions",
             code=USAGE,
         )
     directory = directory_of(arguments)
     if not directory.exists:
-        raise CommandError(f"{directory.root}: no cluster here; make one with: objstore up {directory.root}")
+        raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
     return directory
 
 
 def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
-    """Its answer; a CommandError when nobody answers or it says no."""
+    """Returns the supervisor's response. Raises CommandError if it is not running or refuses the request."""
     try:
         return supervisor.ask_supervisor(directory, message)
     except NotDone as error:

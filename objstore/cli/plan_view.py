@@ -1,4 +1,4 @@
-"""The plan of a change of rings as lines for a human. Pure."""
+"""Formatting of the plan of a ring change as human-readable lines. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ DRIVES_SHOWN = 40
 
 
 def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) -> Iterator[str]:
-    """nodes: who has which address. rate: bytes per second that a drive copies."""
+    """Yields the lines that describe a plan.
+
+    nodes: The address of each node, by name.
+    rate: The bytes per second that one drive copies.
+    """
     for reason in plan.refusals:
         yield f"refused: {reason}"
     if plan.refusals:
@@ -26,16 +30,16 @@ def plan_lines(plan: ChangePlan, nodes: Mapping[str, NodeAddress], rate: float) 
         yield ""
         yield from (f"  {line}" for line in table(drives[:DRIVES_SHOWN], _DRIVE_COLUMNS))
         if len(drives) > DRIVES_SHOWN:
-            yield f"  … and {len(drives) - DRIVES_SHOWN} more; --json has them all"
+            yield f"  … and {len(drives) - DRIVES_SHOWN} more; --json lists them all"
     yield ""
-    yield f"{_in_all(plan)}{_copying(plan, rate)}"
+    yield f"{_totals(plan)}{_copying(plan, rate)}"
     yield _steps(plan)
     for note in plan.notes:
         yield f"note: {note}"
 
 
 _RING_COLUMNS = ("ring", "partitions", "bytes", "now", "later")
-_DRIVE_COLUMNS = ("drive", "gets", "gives", "bytes")
+_DRIVE_COLUMNS = ("drive", "gains", "loses", "bytes")
 
 
 def _ring_row(ring: RingMoves) -> dict[str, object]:
@@ -52,21 +56,21 @@ def _drive_rows(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[dict
     return [
         {
             "drive": drive.name,
-            "gets": str(drive.gains),
-            "gives": str(drive.gives),
+            "gains": str(drive.gains),
+            "loses": str(drive.gives),
             "bytes": bytes_shown(drive.bytes, True),
         }
         for drive in drives_of(plan, nodes)
     ]
 
 
-def _in_all(plan: ChangePlan) -> str:
+def _totals(plan: ChangePlan) -> str:
     more = " or more" if plan.is_more else ""
-    return f"in all {plan.moves} partition replicas{more}, {bytes_shown(plan.bytes, True)}"
+    return f"total: {plan.moves} partition replicas{more}, {bytes_shown(plan.bytes, True)}"
 
 
 def _copying(plan: ChangePlan, rate: float) -> str:
-    return f"; about {waiting_text(round(plan.copying_s(rate)))} of copying at {rate / 1e6:g} MB/s for each drive"
+    return f"; about {waiting_text(round(plan.copying_s(rate)))} of copying at {rate / 1e6:g} MB/s per drive"
 
 
 def _steps(plan: ChangePlan) -> str:
@@ -74,12 +78,12 @@ def _steps(plan: ChangePlan) -> str:
     if plan.next_s is None:
         return text + "one step"
     more = " or more" if plan.is_more else ""
-    by_hand = f"by hand possible in {waiting_text(plan.next_s)}"
-    return text + f"step 1 of {plan.step_count}{more}, the next when everything is in its place ({by_hand})"
+    by_hand = f"can be started manually in {waiting_text(plan.next_s)}"
+    return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has finished ({by_hand})"
 
 
 def waiting_text(seconds: int) -> str:
-    """2 h 5 min, 5 min, 30 s."""
+    """Formats a duration, as in "2 h 5 min", "5 min" or "30 s"."""
     hours, minutes = seconds // 3600, seconds // 60 % 60
     if hours:
         return f"{hours} h {minutes} min"

@@ -1,8 +1,8 @@
-"""objstore-init SERVER… COMMAND: start, stop and ask about the servers and daemons of a machine (B5.1 to B5.3).
+"""objstore-init SERVER… COMMAND: starts, stops and reports on the servers and daemons of a node.
 
-For machines without a service manager; with systemd the units of etc/systemd do this better. Each process is the
-server's own command in a session of its own; its pid file says which one, and a signal goes only to a process that
-still is what was started (runtime/pid_files.py).
+The command is for nodes without a service manager. With systemd, the units in etc/systemd are the better choice. Each
+process runs the server's own command in its own session and is recorded in a pid file. A signal is sent only if the pid
+still belongs to the process that was started (runtime/pid_files.py).
 """
 
 from __future__ import annotations
@@ -21,20 +21,25 @@ from objstore.runtime.pid_files import PidFile
 
 _EXAMPLE = """\
 examples:
-  objstore-init all start                  every server and daemon that has a configuration
-  objstore-init object-server.2 reload     the one of /etc/swift/object-server/2.conf
+  objstore-init all start                  start every server and daemon that has a configuration
+  objstore-init object-server.2 reload     reload the server configured by /etc/swift/object-server/2.conf
   objstore-init 'object-*' stop --kill-wait 60
   objstore-init object-replicator once
   objstore-init rest status --json
 
 commands:
-  start       and wait until it serves          no-wait    start, and do not wait
-  stop, shutdown   requests under way may end   once       start daemons for one pass, and wait for it
-  kill        at once                           no-daemon  start in the foreground
-  restart     stop, then start                  status     exit code 0: all run
-  reload, force-reload, reload-seamless: read the configuration again; no request is dropped
+  start           start, and wait until the process is ready
+  no-wait         start without waiting
+  no-daemon       start in the foreground
+  once            run one pass of each daemon and wait for it
+  stop, shutdown  stop after the requests in progress have finished
+  kill            stop immediately
+  restart         stop, then start
+  status          show which processes are running; the exit code is 0 if all are
+  reload, force-reload, reload-seamless
+                  reload the configuration without dropping requests
 
-Exit codes: 0; 1 something could not be done, or with status: does not run; 2 wrong usage.
+Exit codes: 0 success; 1 an action failed or, for status, a process is not running; 2 usage error.
 """
 _RELOADS = ("reload", "force-reload", "reload-seamless")
 _COMMANDS = ("start", "stop", "shutdown", "kill", "restart", "status", "once", "no-daemon", "no-wait", *_RELOADS)
@@ -42,52 +47,79 @@ DEFAULT_RUN_DIR = Path("/var/run/swift")
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-init", "Start and stop the servers and daemons of this machine.", _EXAMPLE)
+    parser = tool_parser("objstore-init", "Start and stop the servers and daemons of this node.", _EXAMPLE)
     parser.add_argument("servers", nargs="+", metavar="SERVER", help=f"{', '.join(GROUPS)}, a name, or a pattern")
     parser.add_argument("command", choices=_COMMANDS, metavar="COMMAND", help="see below")
-    parser.add_argument("-w", "--no-wait", action="store_true", help="do not wait until it serves or has ended")
-    parser.add_argument("-o", "--once", action="store_true", help="daemons: one pass")
+    parser.add_argument(
+        "-w", "--no-wait", action="store_true", help="do not wait for the process to become ready or to exit"
+    )
+    parser.add_argument("-o", "--once", action="store_true", help="run one pass of each daemon")
     parser.add_argument("-n", "--no-daemon", action="store_true", help="start in the foreground")
-    parser.add_argument("-g", "--graceful", action="store_true", help="as every stop here: requests may end")
-    parser.add_argument("-c", "--config-num", type=_positive, metavar="N", help="only the N-th configuration of each")
+    parser.add_argument("-g", "--graceful", action="store_true", help="no effect, because every stop is graceful")
     parser.add_argument(
-        "-k", "--kill-wait", type=_seconds, default=15.0, metavar="SECONDS", help="how long a stop may take (15)"
-    )
-    parser.add_argument("--kill-after-timeout", action="store_true", help="then kill what still runs")
-    parser.add_argument(
-        "-r", "--run-dir", type=Path, default=DEFAULT_RUN_DIR, metavar="DIR", help=f"pid files ({DEFAULT_RUN_DIR})"
+        "-c", "--config-num", type=_positive, metavar="N", help="use only the N-th configuration of each server"
     )
     parser.add_argument(
-        "-d", "--swift-dir", type=Path, default=Path("/etc/swift"), metavar="DIR", help="configurations (/etc/swift)"
+        "-k",
+        "--kill-wait",
+        type=_seconds,
+        default=15.0,
+        metavar="SECONDS",
+        help="time to wait for a process to stop (default: 15)",
+    )
+    parser.add_argument(
+        "--kill-after-timeout", action="store_true", help="kill processes that are still running after --kill-wait"
+    )
+    parser.add_argument(
+        "-r",
+        "--run-dir",
+        type=Path,
+        default=DEFAULT_RUN_DIR,
+        metavar="DIR",
+        help=f"directory of the pid files (default: {DEFAULT_RUN_DIR})",
+    )
+    parser.add_argument(
+        "-d",
+        "--swift-dir",
+        type=Path,
+        default=Path("/etc/swift"),
+        metavar="DIR",
+        help="configuration directory (default: /etc/swift)",
     )
     strictness = parser.add_mutually_exclusive_group()
     strictness.add_argument(
-        "--strict", action="store_true", default=None, help="fail when one has no configuration; so it is with names"
+        "--strict",
+        action="store_true",
+        default=None,
+        help="fail if a server has no configuration (default for explicit names)",
     )
     strictness.add_argument(
-        "--non-strict", dest="strict", action="store_false", help="leave it out; so it is with groups and patterns"
+        "--non-strict",
+        dest="strict",
+        action="store_false",
+        help="skip servers without a configuration (default for groups and patterns)",
     )
-    parser.add_argument("--json", action="store_true", help="status: for a script")
+    parser.add_argument("--json", action="store_true", help="status: print JSON")
     return parser
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
-        asked, is_by_name = wanted(arguments.servers)
+        targets, is_by_name = wanted(arguments.servers)
     except UnknownServer as error:
         raise CommandError(str(error), code=USAGE) from None
     is_strict = is_by_name if arguments.strict is None else arguments.strict
     swift_dir, run_dir = arguments.swift_dir.resolve(), arguments.run_dir.resolve()
     found: list[PidFile] = []
     is_complete = True
-    for one in asked:
-        files = pid_files(one, swift_dir, run_dir, arguments.config_num)
+    for target in targets:
+        files = pid_files(target, swift_dir, run_dir, arguments.config_num)
         found += files
         if not files and is_strict:
             is_complete = False
-            terminal.complain(_missing(one, swift_dir))
+            terminal.complain(_missing(target, swift_dir))
     if not found:
-        raise CommandError(f"{swift_dir}: no configuration of what was asked for", code=FAILED)
+        raise CommandError(f"{swift_dir}: no configuration found for the specified servers", code=FAILED)
     is_done = _command(arguments)(found, arguments, terminal)
     return OK if is_done and is_complete else FAILED
 
@@ -96,7 +128,7 @@ _Command = Callable[[Sequence[PidFile], argparse.Namespace, Terminal], bool]
 
 
 def _command(arguments: argparse.Namespace) -> _Command:
-    """`once`, `no-daemon` and `no-wait` are ways to start; the options of those names mean the same."""
+    """Returns the command's handler. `once`, `no-daemon` and `no-wait` are variants of start, like the options."""
     return _TABLE.get(arguments.command, _start)
 
 
@@ -154,9 +186,9 @@ _TABLE: Mapping[str, _Command] = {
 }
 
 
-def _missing(one: Wanted, swift_dir: Path) -> str:
-    number = f" number {one.number}" if one.number else ""
-    return f"{one.server}: no configuration{number} in {swift_dir}"
+def _missing(target: Wanted, swift_dir: Path) -> str:
+    number = f" number {target.number}" if target.number else ""
+    return f"{target.server}: no configuration{number} in {swift_dir}"
 
 
 def _positive(text: str) -> int:

@@ -1,4 +1,4 @@
-"""Commands of objstore-ring-builder about devices: add, search, list_parts, set_weight, set_region, set_zone, set_info,
+"""The device commands of objstore-ring-builder: add, search, list_parts, set_weight, set_region, set_zone, set_info and
 remove."""
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def list_parts(session: Session) -> int:
         for partition, device in enumerate(row):
             if device in wanted:
                 matches[partition] = matches.get(partition, 0) + 1
-    # Those with most of their replicas on these devices first: they are in danger when the devices go.
+    # Partitions with the most replicas on these devices come first, because losing the devices endangers them most.
     ordered = sorted(matches.items(), key=lambda item: (-item[1], item[0]))
     if session.arguments.json:
         session.say_json({"partitions": [{"partition": number, "matches": count} for number, count in ordered]})
@@ -86,7 +86,11 @@ def set_zone(session: Session) -> int:
 
 
 def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
-    """pairs of <search> <value>; or search options, and the value as the only argument (or as the option itself)."""
+    """Changes one field of the matching devices.
+
+    The arguments are either pairs of <search> <value>, or search options with the value as the only positional argument
+    or as the field's own option.
+    """
     builder = session.files.load()
     options = _device_options(session)
     pairs: list[tuple[list[DeviceSearch], Any]]
@@ -96,7 +100,7 @@ def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
         elif field in options:
             value = options.pop(field)
         else:
-            raise CommandError(f"which {field}? Give it after the search")
+            raise CommandError(f"the new {field} is missing; give it after the search")
         pairs = [([_search_of(options)], value)]
     else:
         pairs = [([_parsed_search(text)], value) for text, value in _pairs(session, kind, field)]
@@ -123,7 +127,7 @@ def set_info(session: Session) -> int:
         pairs = [(_searches(session, arguments.pairs), changes)]
     else:
         if _device_options(session):
-            raise CommandError("what shall change? Give --change-ip, --change-port, …")
+            raise CommandError("no change was specified; use --change-ip, --change-port, …")
         pairs = [([_parsed_search(text)], info) for text, info in _pairs(session, parsed_info, "info")]
     for searches, info in pairs:
         devices = _found(session, builder, searches)
@@ -142,7 +146,7 @@ def remove(session: Session) -> int:
     _confirm(session, devices, "remove")
     for device in devices:
         builder.remove_device(device.id)
-        session.say(f"{device_text(device)} is marked for removal and will go at the next rebalance")
+        session.say(f"{device_text(device)} is marked for removal and will be removed at the next rebalance")
     session.files.save(builder)
     return EXIT_OK
 
@@ -151,7 +155,7 @@ def remove(session: Session) -> int:
 
 
 def _device_options(session: Session) -> dict[str, Any]:
-    """--id, --ip … as far as given. Any: int, str or float, by option."""
+    """Returns the device options that were given, such as --id and --ip. A value is an int, a str or a float."""
     return {
         name: value
         for _, name, _ in DEVICE_OPTIONS
@@ -162,7 +166,7 @@ def _device_options(session: Session) -> dict[str, Any]:
 def _search_of(options: dict[str, Any]) -> DeviceSearch:
     search = DeviceSearch(**options)
     if search.is_empty():
-        raise CommandError("which devices? Give a search or options like --ip")
+        raise CommandError("no devices were specified; give a search or options like --ip")
     return search
 
 
@@ -214,7 +218,10 @@ def _found(session: Session, builder: RingBuilder, searches: Sequence[DeviceSear
 
 
 def _confirm(session: Session, devices: Sequence[Device], what: str) -> None:
-    """Several matches are changed only when the operator says so."""
+    """Prompts for confirmation if more than one device matches.
+
+    Raises RingBuilderCommandError if the operator declines.
+    """
     if len(devices) == 1 or session.arguments.yes:
         return
     session.say("More than one device matches:")

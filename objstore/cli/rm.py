@@ -1,4 +1,4 @@
-"""objstore rm: objects, everything below a name, or a whole container."""
+"""objstore rm: deletes objects, everything below a prefix, or a whole container."""
 
 from __future__ import annotations
 
@@ -20,22 +20,24 @@ from objstore.client.work import Kind, Progress, Workers
 
 EXAMPLE = """\
 example:
-  objstore rm photos/2026/cat.jpg            one object; of a large one its segments, too
-  objstore rm -r photos/2026                 everything below photos/2026/, after a question
-  objstore rm -r --yes photos                the container, too
+  objstore rm photos/2026/cat.jpg            delete one object, including the segments of a large object
+  objstore rm -r photos/2026                 delete everything below photos/2026/, after confirmation
+  objstore rm -r --yes photos                delete a container and its contents
 
-Segments stay where the container keeps versions, which may still be read, and with --keep-segments.
-Exit code 0: gone; 1: some are not, or there was none.
+Segments are kept with --keep-segments, and in a versioned container, because old versions may still be read.
+Exit codes: 0 everything was deleted; 1 some objects could not be deleted, or nothing was found.
 """
-_AT_ONCE = 4
+_CONCURRENCY = 4
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("places", type=place, nargs="+", metavar="[objstore:]CONTAINER[/NAME]")
-    parser.add_argument("-r", "--recursive", action="store_true", help="everything below NAME; all of a container")
-    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
-    parser.add_argument("--keep-segments", action="store_true", help="of large objects, delete the manifest alone")
-    parser.add_argument("--json", action="store_true", help="one JSON object of what was done")
+    parser.add_argument(
+        "-r", "--recursive", action="store_true", help="delete everything below NAME, or a whole container"
+    )
+    parser.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
+    parser.add_argument("--keep-segments", action="store_true", help="delete only the manifests of large objects")
+    parser.add_argument("--json", action="store_true", help="print the result as one JSON object")
     add_login(parser)
 
 
@@ -44,20 +46,20 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if not where.container:
             raise CommandError("rm needs a container, or an object in one", code=USAGE)
         if where.is_directory and not arguments.recursive:
-            raise CommandError(f"{where}: all of it is deleted with -r", code=USAGE)
+            raise CommandError(f"{where}: use -r to delete it with all its contents", code=USAGE)
     return with_account(arguments, terminal, lambda account: _remove_all(account, arguments, terminal))
 
 
 def _remove_all(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    gone, errors = 0, []
+    deleted, errors = 0, []
     for where in arguments.places:
         count, failed = _remove(account, where, arguments, terminal)
-        gone += count
+        deleted += count
         errors += failed
     if arguments.json:
-        terminal.say(json.dumps({"deleted": gone, "errors": [{"place": name, "why": why} for name, why in errors]}))
+        terminal.say(json.dumps({"deleted": deleted, "errors": [{"place": name, "why": why} for name, why in errors]}))
     else:
-        terminal.say(f"{gone} deleted" + (f", {len(errors)} failed" if errors else ""))
+        terminal.say(f"{deleted} deleted" + (f", {len(errors)} failed" if errors else ""))
     for name, why in errors:
         terminal.complain(printable(f"{name}: {why}"))
     return FAILED if errors else OK
@@ -85,18 +87,18 @@ def _remove_tree(
     rows = _rows(account, where)
     first = next(rows, None)
     if first is None and where.name:
-        return 0, [(str(where), "nothing has this name, or begins with it and a slash")]
+        return 0, [(str(where), "no such object or folder")]
     if not arguments.yes:
-        _ask(where, terminal)
-    gone, errors = _run(account, remover, where, itertools.chain([first] if first else [], rows), terminal)
+        _confirm(where, terminal)
+    deleted, errors = _run(account, remover, where, itertools.chain([first] if first else [], rows), terminal)
     if not where.name and not errors:
         remove_container(account, where.container)
         _remove_if_empty(account, where.segments_container)
-    return gone, errors
+    return deleted, errors
 
 
 def _remove_if_empty(account: Account, container: str) -> None:
-    """Of a container that is gone the one of its segments, unless there is something in it."""
+    """Deletes the segments container of a deleted container, unless it still contains objects."""
     with suppress(Refused):
         account.delete(f"/{container}")
 
@@ -105,30 +107,30 @@ def _run(
     account: Account, remover: Remover, where: Place, rows: Iterator[Row], terminal: Terminal
 ) -> tuple[int, Errors]:
     progress = Progress()
-    workers = Workers(_AT_ONCE, account.session.stop, progress)
+    workers = Workers(_CONCURRENCY, account.session.stop, progress)
     lines = ProgressLines(terminal, progress, unit="requests")
-    gone, errors = 0, Errors()
+    deleted, errors = 0, Errors()
     try:
         for done in workers.run(remover.jobs(where.container, rows), lines.draw):
-            gone += done.size_bytes if not done.why or done.kind is Kind.FAILED else 0
+            deleted += done.size_bytes if not done.why or done.kind is Kind.FAILED else 0
             if done.kind is Kind.FAILED:
                 errors.append((done.source, done.why))
     finally:
         lines.clear()
-    return gone, errors
+    return deleted, errors
 
 
 def _rows(account: Account, where: Place) -> Iterator[Row]:
-    """The object of this name, and everything below it."""
+    """Yields the object with this name and all objects below it."""
     if where.name and not where.is_directory:
         yield from (row for row in account.objects(where.container, where.name, limit=1) if row.name == where.name)
     yield from account.objects(where.container, where.below)
 
 
-def _ask(where: Place, terminal: Terminal) -> None:
+def _confirm(where: Place, terminal: Terminal) -> None:
     what = printable(str(where))
     if not terminal.can_ask:
-        raise CommandError(f"{what}: nobody to ask whether all of it may go; say --yes", code=USAGE)
+        raise CommandError(f"{what}: cannot prompt without a terminal; add --yes to delete all of it", code=USAGE)
     question = (
         f"delete everything in {what}, and the container" if not where.name else f"delete everything below {what}"
     )

@@ -1,7 +1,8 @@
-"""What the four server commands do: check one ini file, listen, fork its workers, keep them running.
+"""The implementation of the server commands: it checks one ini file, listens, and forks and supervises the workers.
 
-Meant for a service manager: log on standard error (or log_file), READY=1 and RELOADING=1 to systemd, SIGHUP reads the
-file again without dropping a request, SIGTERM lets requests end for graceful_timeout seconds.
+The commands are meant for a service manager. They log to standard error (or log_file) and send READY=1 and RELOADING=1
+to systemd. SIGHUP reloads the file without dropping a request. After SIGTERM, requests have graceful_timeout seconds to
+finish.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ _EPILOG = """\
 example:
   objstore-{role} /etc/swift/{role}.conf
 
-Signals: SIGTERM stop, SIGHUP read the configuration again.
-Exit codes: 0 stopped when asked; 78 the configuration cannot be used (each problem is one line).
+Signals: SIGTERM stops the server; SIGHUP reloads the configuration.
+Exit codes: 0 stopped on request; 78 the configuration cannot be used (one line per problem).
 """
 
 
@@ -42,12 +43,12 @@ def run_server(
     stderr: TextIO | None,
     environ: Mapping[str, str] | None,
 ) -> int:
-    """The command objstore-<role>; returns the exit code."""
+    """Runs the command objstore-<role> and returns the exit code."""
     assert role in ROLE_PORTS
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     parser = argparse.ArgumentParser(
         prog=f"objstore-{role}",
-        description="Workers that share one port, from one ini file or conf.d directory.",
+        description="Run the server's workers on one shared port, configured by an ini file or a conf.d directory.",
         epilog=_EPILOG.format(role=role),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -64,7 +65,7 @@ def _serve(role: str, path: Path) -> int:
 
 
 def _supervise(role: str, path: Path) -> int:
-    """Raises ConfigError and CannotStart."""
+    """Runs the supervisor and returns its exit code. Raises ConfigError or CannotStart."""
     first = _checked(path, role)
     process.set_title(role, "-", str(path))
 
@@ -81,7 +82,10 @@ def _supervise(role: str, path: Path) -> int:
 
 
 def _checked(path: Path, role: str) -> ServerFile:
-    """The file, when it, swift.conf and the rings can be used. Raises ConfigError, CannotStart."""
+    """Reads the server's file and checks it together with swift.conf and the rings.
+
+    Raises ConfigError or CannotStart.
+    """
     server = read_server(path, role, "-")
     cluster = load_cluster(server.swift_dir)
     if role == "proxy-server":

@@ -1,4 +1,4 @@
-"""objstore up DIR: make a cluster if there is none, start it, and stay until Ctrl-C (or in the background)."""
+"""objstore up DIR: creates a cluster if there is none, and runs it until Ctrl-C or in the background."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ example:
   objstore up ~/cluster                                 four nodes, three replicas, http://127.0.0.1:8080
   objstore up ~/cluster --nodes 1 --replicas 1 --port 8081 --detach
 
-What is there is never overwritten: on a directory that has a cluster, up resumes its data, users and keys, and the
-options that describe a new cluster have no effect. SIGHUP reads the configuration again without dropping a request.
+Existing data is never overwritten. If DIR already contains a cluster, up starts it with its data, users and keys, and
+ignores the options that describe a new cluster. SIGHUP reloads the configuration without dropping requests.
 """
 _GRACE_S = 1.3
 _log = logging.getLogger("objstore.up")
@@ -43,10 +43,12 @@ _log = logging.getLogger("objstore.up")
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_directory(parser)
-    parser.add_argument("--detach", action="store_true", help="go to the background as soon as everything serves")
+    parser.add_argument("--detach", action="store_true", help="continue in the background once all servers are ready")
     parser.add_argument("--show-key", action="store_true", help="print the user's key even if this is not a terminal")
-    parser.add_argument("--no-daemons", action="store_true", help="servers only: nothing is repaired meanwhile")
-    parser.add_argument("--no-console", action="store_true", help="without the pages for browsers")
+    parser.add_argument(
+        "--no-daemons", action="store_true", help="run only the servers, without replication or other background repair"
+    )
+    parser.add_argument("--no-console", action="store_true", help="do not start the browser console")
     init.add_plan_arguments(parser)
 
 
@@ -90,7 +92,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 @dataclass(frozen=True, slots=True)
 class _Foreground:
-    """Lines go to the terminal as long as the supervisor lives."""
+    """The output of a foreground run, which goes to the terminal for as long as the supervisor lives."""
 
     say: Callable[[str], None]
     ready: Callable[[], None]
@@ -104,7 +106,10 @@ class _Foreground:
 
 @dataclass(frozen=True, slots=True)
 class _Background:
-    """Lines go to the command that waits, until the cluster is ready; later ones only to the log."""
+    """The output of a detached run.
+
+    It goes to the waiting command until the cluster is ready, and then only to the log.
+    """
 
     reporter: detach.Reporter
 
@@ -131,7 +136,7 @@ def supervise(
     has_daemons: bool = True,
     has_console: bool = True,
 ) -> int:
-    """Run every server of a directory, and its daemons, until told to stop; returns an exit code."""
+    """Runs all servers and daemons of a directory until they are stopped, and returns the exit code."""
     held = lock.take(directory.run)
     if held is None:
         return outcome.failed([f"{directory.root}: another supervisor has just started here"])
@@ -149,10 +154,10 @@ def supervise(
         try:
             background = daemons.node_programs(servers, directory.log) if has_daemons else []
             rsync = rsync_daemon.program(directory, servers)
-            among_others = agent.program(directory)
-            # Without daemons nothing that has moved ever arrives.
-            following = steps.program(directory) if has_daemons else None
-            extra = [each for each in (rsync, among_others, following) if each is not None]
+            agent_program = agent.program(directory)
+            # Without the daemons no data moves, so a next step would never become due.
+            steps_program = steps.program(directory) if has_daemons else None
+            extra = [each for each in (rsync, agent_program, steps_program) if each is not None]
             return [*programs(servers, directory.log, directory.request_history), *background, *extra]
         except ConfigError as error:
             raise CannotStart([str(problem) for problem in error.problems]) from None
@@ -177,13 +182,15 @@ def supervise(
 
 
 def _make_console(directory: ClusterDirectory, terminal: Terminal) -> None:
-    """A cluster of an earlier release gets its console at the first start."""
+    """Creates the console's configuration if it is missing, as in a cluster from an earlier release."""
     try:
-        # What is wrong in other files is reported with all that is, when they are checked.
+        # Problems in other files are reported later, when the whole configuration is checked.
         with contextlib.suppress(ConfigError, MembersError):
             console_file.make(directory, Fs())
     except OSError as error:
-        terminal.complain(f"{directory.console_conf}: cannot be written ({error.strerror}): no console for browsers")
+        terminal.complain(
+            f"{directory.console_conf}: cannot be written ({error.strerror}); the browser console is unavailable"
+        )
 
 
 def _check_writable(directory: ClusterDirectory) -> None:
@@ -194,4 +201,4 @@ def _check_writable(directory: ClusterDirectory) -> None:
     except InitError as error:
         raise CommandError(str(error)) from None
     except OSError as error:
-        raise CommandError(f"{error.filename}: cannot be made ({error.strerror})") from None
+        raise CommandError(f"{error.filename}: cannot be created ({error.strerror})") from None

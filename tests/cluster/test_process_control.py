@@ -110,7 +110,7 @@ def test_a_file_that_cannot_be_used_is_said_and_leaves_nothing(machine):
     conf.write_text(conf.read_text().replace("mount_check", "mount_chek"))
     code, _, error = machine.init("object", "start")
     assert (code, machine.pids()) == (1, {})
-    assert "exit code 78" in error and "mount_chek" in error
+    assert "exited with code 78" in error and "mount_chek" in error
 
 
 @pytest.mark.long
@@ -120,7 +120,7 @@ def test_a_server_that_does_not_end_in_time_is_said(machine):
     os.kill(pid, signal.SIGSTOP)
     try:
         code, _, error = machine.init("object-updater", "stop", "--kill-wait", "0.3")
-        assert (code, "still there after 0.3 s" in error, is_alive(pid)) == (1, True, True)
+        assert (code, "still running after 0.3 s" in error, is_alive(pid)) == (1, True, True)
         assert machine.init("object-updater", "stop", "-k", "0.3", "--kill-after-timeout")[0] == 0
         assert not is_alive(pid)
     finally:
