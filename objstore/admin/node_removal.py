@@ -62,5 +62,5 @@ def _reload(directory: ClusterDirectory, node: str) -> None:
     if not reply.get("ok"):
         raise NotReloaded(
             f"the rings were changed, but the processes of {node} were not: {reply.get('error')}; correct that, then "
-            f"run: objstore reload {directory.root}"
+            f"restart the cluster with: objstore down {directory.root} && objstore up {directory.root}"
         )

@@ -148,5 +148,5 @@ def _exchanged(connections: Connections, request: Question) -> Answer:
     except ClientError as error:
         raise ConsoleError(str(error)) from None
     except (OSError, http.client.HTTPException) as error:
-        raise ConsoleError(f"{request.url}: {error or type(error).__name__}") from None
+        raise ConsoleError(f"{request.url}: {str(error) or type(error).__name__}") from None
     return Answer(reading.status, reading.headers, reading.body)
