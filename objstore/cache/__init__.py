@@ -1,1 +1,1 @@
-"""Layer 2: the in-process cache, and a memcached client."""
+"""The in-process cache and the memcached client."""

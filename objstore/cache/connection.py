@@ -1,6 +1,6 @@
-"""One connection to a memcached server: lines and blocks of its text protocol on a green socket, TLS where configured.
+"""One connection to a memcached server, which speaks its text protocol on a green socket, with TLS if configured.
 
-Every wait has a deadline; whatever goes wrong is a CacheError, and the connection is of no more use.
+Every wait has a deadline. Any failure raises CacheError and leaves the connection unusable.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _LINE_BYTES = 2048
 
 
 class CacheError(Exception):
-    """The server did not do what was asked: unreachable, too slow, closed, or an answer that cannot be understood."""
+    """A command failed: the server is unreachable or too slow, closed the connection, or sent an invalid response."""
 
 
 class Connection:
@@ -37,7 +37,7 @@ class Connection:
     def _connect(
         self, addresses: Sequence[SocketAddress], deadline: float, host: str, tls: ssl.SSLContext | None
     ) -> None:
-        """To the first of the addresses that lets us. Raises OSError, green.TimedOut, CacheError: of the last one."""
+        """Connects to the first address that accepts. Raises the last one's OSError, green.TimedOut or CacheError."""
         for address, turn_ends in in_turn(addresses, deadline):
             try:
                 self._socket = _connected(address, turn_ends)
@@ -49,7 +49,7 @@ class Connection:
                     raise
 
     def exchange(self, request: bytes) -> bytes:
-        """Send a command; the first line of its answer, without the line end."""
+        """Sends a command and returns the first line of the response, without the line end."""
         self._deadline = time.monotonic() + self._timeout_s
         self._send(request)
         return self.line()
@@ -57,19 +57,19 @@ class Connection:
     def line(self) -> bytes:
         while (end := self._buffer.find(b"\r\n")) < 0:
             if len(self._buffer) > _LINE_BYTES:
-                raise CacheError("an answer without an end of line")
+                raise CacheError("a response line is too long")
             self._receive()
         line = bytes(self._buffer[:end])
         del self._buffer[: end + 2]
         return line
 
     def block(self, size: int) -> bytes:
-        """A value and the line end behind it."""
+        """Reads a value and the line end after it, and returns the value."""
         while len(self._buffer) < size + 2:
             self._receive()
         data = bytes(self._buffer[:size])
         if self._buffer[size : size + 2] != b"\r\n":
-            raise CacheError("a value longer than was announced")
+            raise CacheError("a value is longer than its announced size")
         del self._buffer[: size + 2]
         return data
 
@@ -78,7 +78,7 @@ class Connection:
 
     @property
     def is_idle(self) -> bool:
-        """False when the server closed it, or sent what nobody asked for."""
+        """False if the server has closed the connection or sent unsolicited data."""
         if self._buffer:
             return False
         try:
@@ -116,15 +116,15 @@ class Connection:
             return
 
     def _secure(self, tls: ssl.SSLContext, host: str, deadline: float) -> None:
-        """Raises OSError, CacheError, with the socket closed."""
+        """Performs the TLS handshake. On failure, closes the socket and raises OSError or CacheError."""
         try:
             self._socket = tls.wrap_socket(self._socket, server_hostname=host, do_handshake_on_connect=False)
-            self._shake_hands(deadline)
+            self._handshake(deadline)
         except BaseException:
             self._socket.close()
             raise
 
-    def _shake_hands(self, deadline: float) -> None:
+    def _handshake(self, deadline: float) -> None:
         assert isinstance(self._socket, ssl.SSLSocket)
         self._deadline = deadline
         while True:
@@ -147,7 +147,7 @@ class Connection:
 
 
 def address_of(server: str) -> tuple[str, int]:
-    """'10.0.0.1:11211', '[::1]:11211', 'name' -> (host, port). Raises ValueError."""
+    """Parses '10.0.0.1:11211', '[::1]:11211' or 'name' into (host, port). Raises ValueError."""
     if server.startswith("["):
         host, _, rest = server[1:].partition("]")
         port = rest.removeprefix(":")
@@ -159,7 +159,7 @@ def address_of(server: str) -> tuple[str, int]:
 
 
 def _connected(to: SocketAddress, deadline: float) -> socket.socket:
-    """Raises OSError, green.TimedOut."""
+    """Returns a connected socket. Raises OSError or green.TimedOut."""
     sock = socket.socket(to.family, socket.SOCK_STREAM)
     try:
         sock.setblocking(False)

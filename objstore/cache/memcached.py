@@ -1,7 +1,8 @@
-"""memcached as a CacheService, readable and writable by Swift proxies that share it.
+"""A CacheService backed by memcached, in a format that Swift proxies can share.
 
-Keys go as MD5, values as JSON with flags 2; counters and strings of others have flags 0. Flags 1 were pickles: they
-are never decoded (CVE-2012-4406). A server that fails often is left alone for a while; what cannot be done is a miss.
+Keys are sent as MD5 digests and values as JSON with flags 2. Counters, and strings from other clients, have flags 0.
+Flags 1 marks pickles, which are never decoded (CVE-2012-4406). A server that fails often is skipped for a while, and a
+failed operation is treated as a cache miss.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _VALUE_BYTES = 64 << 20
 
 @dataclass(frozen=True, slots=True)
 class MemcachedLimits:
-    """error_limit failures of a server within error_interval_s leave it alone for another error_interval_s."""
+    """Timeouts and limits. A server with error_limit failures within error_interval_s is skipped for that interval."""
 
     connect_timeout_s: float = 0.3
     io_timeout_s: float = 2.0
@@ -40,7 +41,11 @@ class MemcachedLimits:
 
 
 class MemcachedCache:
-    """servers: host:port as every proxy of the cluster spells them. tls: how to speak to them, None for plain TCP."""
+    """The memcached client.
+
+    servers: Each server as host:port, spelled identically on every proxy of the cluster.
+    tls: The TLS context; None for plain TCP.
+    """
 
     is_shared = True
 
@@ -63,33 +68,33 @@ class MemcachedCache:
 
     def get(self, key: str) -> Any:
         hashed = wire_key(key)
-        return self._on_holder(hashed, lambda connection: _fetch(connection, hashed.encode()))
+        return self._run(hashed, lambda connection: _fetch(connection, hashed.encode()))
 
     def set(self, key: str, value: Any, ttl_s: float = 0) -> None:
         hashed = wire_key(key)
         data = json.dumps(value, separators=(",", ":")).encode("ascii")
-        self._on_holder(hashed, lambda connection: _store(connection, b"set", hashed, _JSON, self._ttl(ttl_s), data))
+        self._run(hashed, lambda connection: _store(connection, b"set", hashed, _JSON, self._ttl(ttl_s), data))
 
     def delete(self, key: str) -> None:
         hashed = wire_key(key)
-        self._on_holder(hashed, lambda connection: connection.exchange(b"delete %s\r\n" % hashed.encode()))
+        self._run(hashed, lambda connection: connection.exchange(b"delete %s\r\n" % hashed.encode()))
 
     def incr(self, key: str, delta: int = 1, ttl_s: float = 0) -> int | None:
         hashed = wire_key(key)
-        return self._on_holder(hashed, lambda connection: _count(connection, hashed, delta, self._ttl(ttl_s)))
+        return self._run(hashed, lambda connection: _count(connection, hashed, delta, self._ttl(ttl_s)))
 
     def close(self) -> None:
-        """Close what is idle; a command that is running keeps its connection."""
+        """Closes idle connections. A running command keeps its connection."""
         for server in self._servers.values():
             server.close()
 
     def _ttl(self, ttl_s: float) -> int:
         seconds = math.ceil(ttl_s)
-        # memcached takes anything longer for a date.
+        # memcached interprets a longer time as a Unix timestamp.
         return seconds if seconds <= _ABSOLUTE_FROM_S else int(self._now()) + seconds
 
-    def _on_holder(self, hashed: str, command: Callable[[Connection], T]) -> T | None:
-        """Run a command on the first server of the key that works; None when none did."""
+    def _run(self, hashed: str, command: Callable[[Connection], T]) -> T | None:
+        """Runs a command on the first working server for the key. Returns None if all attempts fail."""
         tries = self._limits.tries
         for name in self._circle.holders(hashed):
             if tries == 0:
@@ -102,7 +107,9 @@ class MemcachedCache:
                 return server.run(command)
             except CacheError as error:
                 if server.failed():
-                    self._logger.error("server=%s: %s; left alone for a while after many errors", name, error)
+                    self._logger.error(
+                        "server=%s: %s; the server is skipped for a while after too many errors", name, error
+                    )
                 else:
                     self._logger.warning("server=%s: %s", name, error)
         return None
@@ -127,7 +134,7 @@ class _Server:
         return self._now() < self._suppressed_until
 
     def failed(self) -> bool:
-        """Note a failure; True when it was one too many."""
+        """Records a failure. Returns True if the server has just become error-limited."""
         now = self._now()
         self._errors.append(now)
         if len(self._errors) == self._errors.maxlen and now - self._errors[0] <= self._limits.error_interval_s:
@@ -170,7 +177,7 @@ def _fetch(connection: Connection, hashed: bytes) -> Any:
     while line != b"END":
         words = line.split()
         if len(words) < 4 or words[0] != b"VALUE" or not words[3].isdigit() or int(words[3]) > _VALUE_BYTES:
-            raise CacheError(f"not an answer to get: {line[:80]!r}")
+            raise CacheError(f"invalid response to get: {line[:80]!r}")
         data = connection.block(int(words[3]))
         if words[1] == hashed:
             value = _decoded(words[2], data)
@@ -179,12 +186,12 @@ def _fetch(connection: Connection, hashed: bytes) -> Any:
 
 
 def _decoded(flags: bytes, data: bytes) -> Any:
-    """JSON, a counter, a string; None for everything else, pickles first of all."""
+    """Decodes JSON, a counter or a string. Returns None for anything else, in particular for pickles."""
     try:
         if flags == _JSON:
             return json.loads(data)
         if flags == _PLAIN:
-            text = data.decode("utf-8").strip()  # memcached pads a counter that got shorter.
+            text = data.decode("utf-8").strip()  # memcached pads a counter that has become shorter.
             return int(text) if text.isascii() and text.isdigit() else text
     except (ValueError, RecursionError):
         return None
@@ -193,21 +200,21 @@ def _decoded(flags: bytes, data: bytes) -> Any:
 
 def _store(connection: Connection, verb: bytes, hashed: str, flags: bytes, ttl: int, data: bytes) -> bool:
     head = b"%s %s %s %d %d\r\n" % (verb, hashed.encode(), flags, ttl, len(data))
-    answer = connection.exchange(head + data + b"\r\n")
-    if answer == b"STORED":
+    response = connection.exchange(head + data + b"\r\n")
+    if response == b"STORED":
         return True
-    if answer == b"NOT_STORED" or answer.startswith(b"SERVER_ERROR"):  # SERVER_ERROR: too large, or no memory left
+    if response == b"NOT_STORED" or response.startswith(b"SERVER_ERROR"):  # SERVER_ERROR: too large, or out of memory
         return False
-    raise CacheError(f"not an answer to {verb.decode()}: {answer[:80]!r}")
+    raise CacheError(f"invalid response to {verb.decode()}: {response[:80]!r}")
 
 
 def _count(connection: Connection, hashed: str, delta: int, ttl: int) -> int | None:
     command = b"%s %s %d\r\n" % (b"incr" if delta >= 0 else b"decr", hashed.encode(), abs(delta))
-    answer = connection.exchange(command)
-    if answer == b"NOT_FOUND":
+    response = connection.exchange(command)
+    if response == b"NOT_FOUND":
         first = max(0, delta)
         if _store(connection, b"add", hashed, _PLAIN, ttl, b"%d" % first):
             return first
-        answer = connection.exchange(command)  # Somebody else was faster.
-    digits = answer.strip()
+        response = connection.exchange(command)  # Another client has created the counter first.
+    digits = response.strip()
     return int(digits) if digits.isdigit() else None

@@ -1,6 +1,7 @@
-"""The cache that needs nothing: an LRU of this process, bounded by entries. It serves where no memcached is configured.
+"""An in-process LRU cache with a bounded number of entries. It is used if no memcached server is configured.
 
-Each worker has its own, so nothing may rest on two workers seeing the same. One green thread at a time uses it.
+Each worker has its own cache, so no code may rely on workers seeing the same entries. Only one green thread uses the
+cache at a time.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ class MemoryCache:
         self._entries.pop(key, None)
 
     def incr(self, key: str, delta: int = 1, ttl_s: float = 0) -> int | None:
-        """The life of a counter is counted from its first use."""
+        """Adds to a counter and returns its value. The counter's lifetime starts at its first use."""
         current = self.get(key)
         if current is None:
             count = max(0, delta)

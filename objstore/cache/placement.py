@@ -1,7 +1,7 @@
-"""Which memcached server holds a key: consistent hashing that every proxy of a cluster computes alike, Swift's too.
+"""The consistent hashing that maps keys to memcached servers. Every proxy computes it identically, including Swift's.
 
-Each server string stands at 50 points of a circle, MD5("<server>-<i>"); a key belongs to the first point at or after
-its own MD5, and to the next other servers when that one is out of order. See doc/formats/cache.md.
+Each server string has 50 points on a circle, at MD5("<server>-<i>"). A key belongs to the first point at or after its
+own MD5, and falls back to the following servers if that one is down. See doc/formats/cache.md.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ _POINTS = 50
 
 
 def wire_key(key: str) -> str:
-    """The name of a key on the wire: its MD5 as 32 hex digits."""
+    """Returns the key as it is sent to memcached: its MD5 as 32 hex digits."""
     return _md5(key)
 
 
 class Circle:
     def __init__(self, servers: Sequence[str]) -> None:
-        """servers: the strings as configured; both proxies of a pair must spell them alike."""
+        """Takes the server strings as configured. All proxies that share the cache must spell them identically."""
         assert servers
         points = {_md5(f"{server}-{index}"): server for server in servers for index in range(_POINTS)}
         self._hashes = sorted(points)
@@ -28,7 +28,7 @@ class Circle:
         self._count = len(set(servers))
 
     def holders(self, hashed: str) -> Iterator[str]:
-        """Every server once, in the order to try for a wire key."""
+        """Yields every server once, in the order to try for a wire key."""
         start = bisect_left(self._hashes, hashed)
         seen: set[str] = set()
         for step in range(len(self._servers)):

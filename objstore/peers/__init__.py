@@ -1,1 +1,1 @@
-"""Layer 3: typed clients of the backend servers: what a proxy or a daemon says to a node."""
+"""Typed clients of the storage servers, used by the proxy and by daemons."""

@@ -1,4 +1,4 @@
-"""What a daemon says to an account server: how a container is. See doc/formats/servers.md."""
+"""Reports a container's state from a daemon to an account server. See doc/formats/servers.md."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class AccountRows:
         self._calls = calls
 
     def report(self, node: Node, partition: int, account: str, container: str, headers: Mapping[str, str]) -> int:
-        """The status of the answer, 0 for none in time. headers: lower-case names."""
+        """Sends the report and returns the status, or 0 if there was no response. Header names are in lower case."""
         lines = [(title(name), value) for name, value in headers.items()]
-        answer = self._calls.ask(node, "PUT", quoted(f"/{partition}/{account}/{container}"), lines)
-        return answer.status if isinstance(answer, Reply) else 0
+        response = self._calls.ask(node, "PUT", quoted(f"/{partition}/{account}/{container}"), lines)
+        return response.status if isinstance(response, Reply) else 0

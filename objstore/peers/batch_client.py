@@ -1,7 +1,7 @@
-"""BatchClient: many questions about objects to many nodes at once, those of a node in one request (wire/batch).
+"""Sends many object requests to many servers at once, with one BATCH request per server (wire/batch.py).
 
-A server that does not know BATCH gets them one by one, for RETRY_BATCH_S without asking again. Nothing is raised for
-what a peer does: every question has its answer or the reason why not.
+A server that does not support BATCH gets the requests individually, and is not sent BATCH again for RETRY_BATCH_S. A
+peer's failure raises no exception: every query yields a response or a NodeFailure.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from objstore.wire.batch import ANSWER_BYTES, METHOD, REQUESTS_AT_MOST, Item, pa
 
 RETRY_BATCH_S = 600.0
 ONE_BY_ONE = 8
-"""Questions at once to a server that does not know BATCH."""
+"""The number of concurrent requests to a server that does not support BATCH."""
 _NOT_UNDERSTOOD = frozenset({HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
 
 Address = tuple[str, int]
@@ -30,7 +30,11 @@ Answer = Reply | NodeFailure
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """path: below the device, from the partition on, percent-encoded. method: one of batched.METHODS."""
+    """One request about an object.
+
+    method: One of METHODS in wire/batch.py.
+    path: The percent-encoded path after the drive, starting with the partition.
+    """
 
     node: Node
     method: str
@@ -39,7 +43,7 @@ class Question:
 
 
 class BatchClient:
-    """One per process; fine for many green threads."""
+    """The batching client. One instance per process can serve many green threads."""
 
     def __init__(self, client: NodeClient, monotonic: Callable[[], float] = green.monotonic) -> None:
         self._client = client
@@ -47,45 +51,45 @@ class BatchClient:
         self._refused_until: dict[Address, float] = {}
 
     def ask(self, questions: Sequence[Question]) -> list[Answer]:
-        """An answer to each, in their order."""
-        pieces = _by_node(questions)
-        found = several(len(pieces), lambda slots: self._ask_node([questions[slot] for slot in slots]), pieces)
-        answers = {
-            slot: answer
+        """Returns the result of each query, in order."""
+        pieces = _by_server(questions)
+        found = several(len(pieces), lambda slots: self._query_server([questions[slot] for slot in slots]), pieces)
+        results = {
+            slot: response
             for slots, some in zip(pieces, found, strict=True)
-            for slot, answer in zip(slots, some, strict=True)
+            for slot, response in zip(slots, some, strict=True)
         }
-        return [answers[slot] for slot in range(len(questions))]
+        return [results[slot] for slot in range(len(questions))]
 
-    def _ask_node(self, questions: Sequence[Question]) -> list[Answer]:
-        """No more than go in one request."""
-        found = self._batch(questions) if len(questions) > 1 and self._may_know(questions[0].node) else None
-        return several(ONE_BY_ONE, self._ask_alone, questions) if found is None else found
+    def _query_server(self, queries: Sequence[Question]) -> list[Answer]:
+        """Sends the queries for one server, which must fit into one request."""
+        found = self._batch(queries) if len(queries) > 1 and self._may_support_batch(queries[0].node) else None
+        return several(ONE_BY_ONE, self._query_singly, queries) if found is None else found
 
-    def _ask_alone(self, each: Question) -> Answer:
+    def _query_singly(self, each: Question) -> Answer:
         return self._client.ask(each.node, each.method, each.path, each.headers)
 
-    def _may_know(self, node: Node) -> bool:
+    def _may_support_batch(self, node: Node) -> bool:
         return self._refused_until.get(node.replication_address, 0.0) <= self._monotonic()
 
-    def _batch(self, questions: Sequence[Question]) -> list[Answer] | None:
-        """None: the node does not know how."""
-        first = questions[0].node
-        partition = questions[0].path.split("/", 2)[1]
-        body = question([_item(each) for each in questions])
-        answer = self._client.ask(first, METHOD, f"/{partition}", body=body, answer_bytes_max=ANSWER_BYTES)
-        if isinstance(answer, NodeFailure):
-            return [answer] * len(questions)
-        if answer.status in _NOT_UNDERSTOOD:
+    def _batch(self, queries: Sequence[Question]) -> list[Answer] | None:
+        """Sends one BATCH request. Returns None if the server does not support it."""
+        first = queries[0].node
+        partition = queries[0].path.split("/", 2)[1]
+        body = question([_item(each) for each in queries])
+        response = self._client.ask(first, METHOD, f"/{partition}", body=body, answer_bytes_max=ANSWER_BYTES)
+        if isinstance(response, NodeFailure):
+            return [response] * len(queries)
+        if response.status in _NOT_UNDERSTOOD:
             self._refused_until[first.replication_address] = self._monotonic() + RETRY_BATCH_S
             return None
-        if answer.status != HTTPStatus.OK:
-            return [Reply(each.node, answer.status, answer.headers, answer.body) for each in questions]
+        if response.status != HTTPStatus.OK:
+            return [Reply(each.node, response.status, response.headers, response.body) for each in queries]
         try:
-            found = parse_answer(answer.body, len(questions))
+            found = parse_answer(response.body, len(queries))
         except ValueError as error:
-            return [NodeFailure.of_lie(first, f"to {METHOD}: {error}")] * len(questions)
-        return [Reply(each.node, status, headers) for each, (status, headers) in zip(questions, found, strict=True)]
+            return [NodeFailure.of_lie(first, f"{METHOD}: {error}")] * len(queries)
+        return [Reply(each.node, status, headers) for each, (status, headers) in zip(queries, found, strict=True)]
 
 
 def _item(each: Question) -> Item:
@@ -93,10 +97,10 @@ def _item(each: Question) -> Item:
     return Item(each.method, target, {lowered(name): value for name, value in each.headers})
 
 
-def _by_node(questions: Sequence[Question]) -> list[list[int]]:
-    """Numbers of the questions, by the address they go to, in pieces that one request takes."""
+def _by_server(queries: Sequence[Question]) -> list[list[int]]:
+    """Returns the indexes of the queries, grouped by server address into batches that fit into one request."""
     found: dict[Address, list[int]] = {}
-    for slot, each in enumerate(questions):
+    for slot, each in enumerate(queries):
         found.setdefault(each.node.replication_address, []).append(slot)
     return [
         slots[start : start + REQUESTS_AT_MOST]

@@ -1,7 +1,7 @@
-"""What other nodes' clocks say, for who must not act on a clock of its own that is ahead: what is deleted because its
-time has come is gone, and no other node asks again whether it had.
+"""Compares the local clock with those of other nodes.
 
-Every answer of a server has a Date (whole seconds); who does not answer says nothing.
+A daemon that deletes expired data must not rely on a clock that is ahead, because the deletion is final and no other
+node checks it. Every response has a Date header in whole seconds. Servers that do not respond are ignored.
 """
 
 from __future__ import annotations
@@ -16,23 +16,31 @@ from objstore.ring.model import Node
 
 ASKED_AT_MOST = 16
 TOLERANCE_S = 2.0
-"""A Date is up to a second old, and an answer takes its time."""
+"""A Date is up to a second old, and the response takes time to arrive."""
 
 
 def seconds_ahead(client: NodeClient, nodes: Iterable[Node], now_s: Callable[[], float]) -> float:
-    """How far this clock is ahead of the middle one of the nodes' clocks; 0 when it is not, or nobody answers.
+    """Returns the seconds by which the local clock is ahead of the median of the servers' clocks.
 
-    nodes: of a ring; one device of each server is asked, of ASKED_AT_MOST servers. now_s: this clock, Unix seconds."""
-    asked = list({node.replication_address: node for node in nodes}.values())[:ASKED_AT_MOST]
-    answers = client.ask_all(asked, "OPTIONS", "/0")
+    Returns 0 if it is not ahead by more than TOLERANCE_S, or if no server responds.
+
+    nodes: The drives of a ring. One drive is queried on each of at most ASKED_AT_MOST servers.
+    now_s: The local clock, in Unix seconds.
+    """
+    queried = list({node.replication_address: node for node in nodes}.values())[:ASKED_AT_MOST]
+    responses = client.ask_all(queried, "OPTIONS", "/0")
     now = now_s()
-    leads = [now - said for answer in answers if isinstance(answer, Reply) and (said := _date_s(answer)) is not None]
+    leads = [
+        now - remote_s
+        for response in responses
+        if isinstance(response, Reply) and (remote_s := _date_s(response)) is not None
+    ]
     lead = median(leads) if leads else 0.0
     return lead if lead > TOLERANCE_S else 0.0
 
 
-def _date_s(answer: Reply) -> float | None:
-    parsed = parsedate(answer.headers.get("date", ""))
+def _date_s(response: Reply) -> float | None:
+    parsed = parsedate(response.headers.get("date", ""))
     try:
         return None if parsed is None else float(calendar.timegm(parsed))
     except (ValueError, OverflowError):

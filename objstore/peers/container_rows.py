@@ -1,4 +1,4 @@
-"""What a daemon says to a container server: one row, or many of one container. Failures are values.
+"""Sends rows from a daemon to a container server, singly or in batches. Failures are returned as values.
 
 See doc/formats/servers.md.
 """
@@ -16,17 +16,17 @@ from objstore.ring.model import Node
 from objstore.wire.container_update import ACCEPTS_REDIRECT, Redirect, redirect_of
 
 RETRY_UPDATE_S = 600.0
-"""How long a peer that refused UPDATE is sent single rows."""
-_OF_THE_TRANSPORT = frozenset({"host", "user-agent", "content-length", "transfer-encoding", "connection"})
+"""How long a peer that rejected UPDATE is sent single rows."""
+_TRANSPORT_HEADERS = frozenset({"host", "user-agent", "content-length", "transfer-encoding", "connection"})
 UPDATE_NOT_UNDERSTOOD = frozenset(
     {HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.LENGTH_REQUIRED, HTTPStatus.NOT_IMPLEMENTED}
 )
-"""Answers of a server that does not know UPDATE; some also of one that knows it, to rows it does not like."""
+"""The statuses of a server that does not support UPDATE. A server that does uses some of them for invalid rows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """status: 0 for none in time. redirect: of a 301 that makes sense."""
+    """The result of sending rows. status is 0 if there was no response; redirect is set for a valid 301."""
 
     status: int
     redirect: Redirect | None = None
@@ -40,7 +40,7 @@ NO_ANSWER = Answer(0)
 
 
 class ContainerRows:
-    """One per process; fine for many green threads."""
+    """The client for container rows. One instance per process can serve many green threads."""
 
     def __init__(self, calls: NodeClient, monotonic: Callable[[], float]) -> None:
         self._calls = calls
@@ -49,11 +49,15 @@ class ContainerRows:
         self._takes_many: set[tuple[str, int]] = set()
 
     def may_take_many(self, node: Node) -> bool:
-        """Whether UPDATE is worth trying with this node."""
+        """Returns whether UPDATE is worth trying on this server."""
         return self._refused_until.get(node.replication_address, 0.0) <= self._monotonic()
 
     def send(self, node: Node, partition: int, op: str, path: str, headers: Mapping[str, str]) -> Answer:
-        """One row. path: account/container/object as text. headers: those of the row, lower-case names."""
+        """Sends one row.
+
+        path: account/container/object, as text.
+        headers: The row's headers, with lower-case names.
+        """
         reply = self._calls.ask(node, op, quoted(f"/{partition}/{path}"), _lines({**headers, **ACCEPTS_REDIRECT}))
         if not isinstance(reply, Reply):
             return NO_ANSWER
@@ -63,7 +67,7 @@ class ContainerRows:
     def send_many(
         self, node: Node, partition: int, container_path: str, headers: Mapping[str, str], body: bytes
     ) -> Answer | None:
-        """An UPDATE: rows of one container, all or none. None: this node does not know how; send them one by one."""
+        """Sends rows of one container in one atomic UPDATE. Returns None if they must be sent singly instead."""
         reply = self._calls.ask(node, "UPDATE", quoted(f"/{partition}/{container_path}"), _lines(headers), body)
         if not isinstance(reply, Reply):
             return NO_ANSWER
@@ -73,11 +77,11 @@ class ContainerRows:
         elif reply.status in UPDATE_NOT_UNDERSTOOD:
             if address not in self._takes_many:
                 self._refused_until[address] = self._monotonic() + RETRY_UPDATE_S
-            # One of the rows may be what it does not like: alone, the others get through.
+            # The server may have rejected a single row, and would then accept the others on their own.
             return None
         return Answer(reply.status)
 
 
 def _lines(headers: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Those of a row; what belongs to the request that once brought it stays behind."""
-    return [(title(name), value) for name, value in headers.items() if name not in _OF_THE_TRANSPORT]
+    """Returns a row's headers without the transport headers of the request that originally carried it."""
+    return [(title(name), value) for name, value in headers.items() if name not in _TRANSPORT_HEADERS]

@@ -1,9 +1,9 @@
-"""What a replicator says to another node's account or container server about one database: REPLICATE, typed.
+"""The typed REPLICATE calls from a replicator to another node's account or container server.
 
-A call returns what the peer said, as a checked value, or a NodeFailure with the reason; nothing here raises for what a
-peer does. An answer that no replica of this database would give (another container's names, metadata
-that is none, numbers that are none, more bytes than there can be) is a NodeFailure, too, before anything of it is used.
-See wire/replicate_database.py.
+A call returns the peer's validated response, or a NodeFailure with the reason; a peer's failure raises no exception. A
+response that no replica of the database could give is also a NodeFailure, and none of it is used. Examples are the
+names of another container, invalid metadata or numbers, and an oversized body. See
+wire/replication/replicate_database.py.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ from objstore.wire import stamps
 from objstore.wire.shard_range import ShardRange, shard_range_of
 
 REPLY_BYTES_MAX = 16 * 1024 * 1024
-"""Of `sync`: a container's metadata is far below."""
+"""The largest response to `sync`. A container's metadata is far smaller."""
 RANGES_BYTES_MAX = 64 * 1024 * 1024
-"""Of `get_shard_ranges`: some 100,000 ranges."""
+"""The largest response to `get_shard_ranges`, enough for about 100,000 ranges."""
 CATCH_UP_S = 30.0
-"""For a peer that brings databases for some seconds, and the last one whole."""
+"""The timeout of a backfill request. The peer pushes databases for some seconds, and then finishes the last one."""
 FILE_TIMEOUT_S = 300.0
-"""For a peer that checks and merges a whole file."""
+"""The timeout for a peer that checks and merges a whole file."""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a replica is: a node of the ring, and the partition and hash of the database there."""
+    """The location of a database replica: its drive, its partition and its hash."""
 
     node: Node
     partition: int
@@ -62,13 +62,18 @@ class Missing:
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """The peer did it."""
+    """The peer has executed the call."""
 
 
 @dataclass(frozen=True, slots=True)
 class Replica:
-    """The reply of `sync`. point: how far it has merged ours; shard_max_row: -1 without shard ranges. stamp: of the
-    partition there before it was asked, UNSETTLED where it gives none. is_ours: its server is one of objstore's."""
+    """The response to `sync`.
+
+    point: The last local ROWID that the peer has merged.
+    shard_max_row: -1 if there are no shard ranges.
+    stamp: The change token of the peer's partition from before the call; UNSTABLE if it provides none.
+    is_ours: Whether the peer is an objstore server.
+    """
 
     state: wire.State
     point: int
@@ -78,7 +83,7 @@ class Replica:
 
 
 class DatabasePeers:
-    """Calls over a pool of connections. A node that let a deadline pass is not asked again for a while."""
+    """Calls peers over a connection pool. A server that has timed out is skipped for a while."""
 
     def __init__(
         self,
@@ -97,69 +102,69 @@ class DatabasePeers:
     def sync(
         self, place: Place, arguments: Sequence[Any], names: tuple[str, str | None]
     ) -> Replica | Missing | NodeFailure:
-        """Tell our state and hear the peer's. names: (account, container) that it must be of."""
-        answer = self._call(place, ["sync", *arguments], REPLY_BYTES_MAX, more=(stamps.WANTED,))
-        if isinstance(answer, Reply):
+        """Sends the local state and returns the peer's, which must belong to `names` (account, container)."""
+        response = self._call(place, ["sync", *arguments], REPLY_BYTES_MAX, more=(stamps.WANTED,))
+        if isinstance(response, Reply):
             try:
-                is_ours = stamps.STAMP in answer.headers
-                found = _replica(answer.body, names)
-                return replace(found, stamp=stamps.stamp_in(answer.headers), is_ours=is_ours)
+                is_ours = stamps.STAMP in response.headers
+                found = _replica(response.body, names)
+                return replace(found, stamp=stamps.stamp_in(response.headers), is_ours=is_ours)
             except (BadRequest, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
-                return NodeFailure(f"its answer to sync is not that of a replica: {error!r}")
-        return answer
+                return NodeFailure(f"the response to sync is not from a replica of this database: {error!r}")
+        return response
 
     def stamps(self, node: Node, partition: int, question: bytes) -> Reply | NodeFailure:
-        """Whether copies there are as they were (replication/agreements.py); an answer of any status."""
+        """Queries whether the peer's partitions have changed (replication/agreements.py). Any status is returned."""
         return self._client.ask(node, "REPLICATE", f"/{partition}", [("Content-Type", stamps.CONTENT_TYPE)], question)
 
     def catch_up(self, node: Node, partition: int, headers: Headers, body: bytes) -> Reply | NodeFailure:
-        """Have the node bring what it has (wire/catch_up.py); an answer of any status."""
+        """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self._client.ask(node, "REPLICATE", f"/{partition}", headers, body, answer_s=CATCH_UP_S)
 
     def merge_items(self, place: Place, rows: Sequence[dict[str, Any]], sender_id: str) -> Done | Missing | NodeFailure:
-        return self._tell(place, ["merge_items", rows, sender_id])
+        return self._execute(place, ["merge_items", rows, sender_id])
 
     def merge_syncs(self, place: Place, points: Sequence[dict[str, Any]]) -> Done | Missing | NodeFailure:
-        return self._tell(place, ["merge_syncs", points])
+        return self._execute(place, ["merge_syncs", points])
 
     def merge_shard_ranges(
         self, place: Place, ranges: Sequence[ShardRange], sender_id: str
     ) -> Done | Missing | NodeFailure:
-        return self._tell(place, ["merge_shard_ranges", [item._asdict() for item in ranges], sender_id])
+        return self._execute(place, ["merge_shard_ranges", [item._asdict() for item in ranges], sender_id])
 
     def shard_ranges(self, place: Place) -> list[ShardRange] | Missing | NodeFailure:
-        answer = self._call(place, ["get_shard_ranges"], RANGES_BYTES_MAX)
-        if not isinstance(answer, Reply):
-            return answer
+        response = self._call(place, ["get_shard_ranges"], RANGES_BYTES_MAX)
+        if not isinstance(response, Reply):
+            return response
         try:
-            items = json.loads(answer.body)
+            items = json.loads(response.body)
             if not isinstance(items, list):
                 raise BadRequest("not a list")
             return [shard_range_of(item) for item in items]
         except (ValueError, BadRequest, RecursionError) as error:
-            return NodeFailure(f"its shard ranges are none: {error}")
+            return NodeFailure(f"the peer's shard ranges are invalid: {error}")
 
     def complete_rsync(self, place: Place, temporary: str, final_name: str) -> Done | Missing | NodeFailure:
-        """The file in the peer's tmp/ becomes its database. Missing: it has one already, or has no such file."""
-        return self._tell(place, ["complete_rsync", temporary, final_name], FILE_TIMEOUT_S)
+        """Makes the file in the peer's tmp/ its database. DatabaseMissing means that it has one, or lacks the file."""
+        return self._execute(place, ["complete_rsync", temporary, final_name], FILE_TIMEOUT_S)
 
     def rsync_then_merge(self, place: Place, temporary: str, final_name: str) -> Done | Missing | NodeFailure:
-        """The peer merges what it has into the file in its tmp/, which then replaces its database."""
-        return self._tell(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
+        """Makes the peer merge its rows into the file in its tmp/, which then replaces its database."""
+        return self._execute(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
 
     def upload(self, place: Place, temporary: str, offset: int, data: bytes) -> Done | Missing | NodeFailure:
-        """A piece of a file for the peer's tmp/, in order from 0. Our own servers alone know this."""
-        answer = self._send(place, "REPLICATE", place.path, wire.Piece(temporary, offset).headers(), data)
-        return Done() if isinstance(answer, Reply) else answer
+        """Sends a piece of a file to the peer's tmp/, in order from offset 0. Only objstore's servers support this."""
+        response = self._send(place, "REPLICATE", place.path, wire.Piece(temporary, offset).headers(), data)
+        return Done() if isinstance(response, Reply) else response
 
     def put(self, place: Place, path: str, headers: Sequence[tuple[str, str]]) -> Done | Missing | NodeFailure:
-        """An ordinary PUT of the account or container (path: /account[/container], text), which every server knows."""
-        answer = self._send(place, "PUT", quoted(f"/{place.partition}{path}"), headers)
-        return Done() if isinstance(answer, Reply) else answer
+        """Sends an ordinary PUT, which every server supports. `path` is /account[/container], as text."""
+        response = self._send(place, "PUT", quoted(f"/{place.partition}{path}"), headers)
+        return Done() if isinstance(response, Reply) else response
 
-    def _tell(self, place: Place, call: list[Any], timeout_s: float | None = None) -> Done | Missing | NodeFailure:
-        answer = self._call(place, call, REPLY_BYTES_MAX, timeout_s)
-        return Done() if isinstance(answer, Reply) else answer
+    def _execute(self, place: Place, call: list[Any], timeout_s: float | None = None) -> Done | Missing | NodeFailure:
+        response = self._call(place, call, REPLY_BYTES_MAX, timeout_s)
+        return Done() if isinstance(response, Reply) else response
 
     def _call(
         self,
@@ -183,24 +188,24 @@ class DatabasePeers:
         timeout_s: float | None = None,
         reply_bytes_max: int = REPLY_BYTES_MAX,
     ) -> Reply | Missing | NodeFailure:
-        """A 2xx."""
-        answer = self._client.ask(
+        """Sends a request. Returns a Reply only for a 2xx status."""
+        response = self._client.ask(
             place.node, method, path, headers, body, answer_s=timeout_s, answer_bytes_max=reply_bytes_max
         )
-        if isinstance(answer, NodeFailure):
-            return answer
-        if answer.is_success:
-            return answer
-        if answer.status == HTTPStatus.NOT_FOUND:
+        if isinstance(response, NodeFailure):
+            return response
+        if response.is_success:
+            return response
+        if response.status == HTTPStatus.NOT_FOUND:
             return Missing()
-        return NodeFailure.of_status(place.node, answer.status, method)
+        return NodeFailure.of_status(place.node, response.status, method)
 
 
 def _replica(body: bytes, names: tuple[str, str | None]) -> Replica:
-    """Raises BadRequest, ValueError, TypeError, KeyError or AttributeError (whatever malformed JSON brings about)."""
+    """Parses the response to `sync`. Raises BadRequest, ValueError, TypeError, KeyError or AttributeError."""
     reply = json.loads(body)
     if (reply["account"], reply.get("container")) != names:
-        raise ValueError(f"it is of {reply['account']!r} {reply.get('container')!r}, not of {names!r}")
+        raise ValueError(f"it names {reply['account']!r} {reply.get('container')!r} instead of {names!r}")
     fields = {name: reply[name] for name in (wire.STATE if names[1] is not None else wire.STATE[: wire.OF_ALL])}
     state = wire.state_of(fields, meta.parse(reply["metadata"]))
     return Replica(state, wire.row_id(reply["point"]), wire.row_id(reply.get("shard_max_row", -1)))

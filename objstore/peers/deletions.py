@@ -1,7 +1,7 @@
-"""Ordinary verbs straight to storage servers, as daemons send them that act for no client: listings and deletions.
+"""Listings and deletions that daemons send directly to storage servers, without a proxy.
 
-Every call goes to a node's replication address and is one exchange; what a peer does is a value.
-See doc/formats/servers.md.
+Every call is one request to a server's replication address, and failures are returned as values. See
+doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from objstore.wire.container_info import RECORD_POLICY, is_sharded
 from objstore.wire.request import OF_A_DAEMON, POLICY_INDEX, of_policy
 
 PAGE_BYTES_MAX = 64 * 1024 * 1024
-"""A listing of 10,000 names of 1,024 bytes, each of them escaped, stays below."""
+"""This exceeds a listing of 10,000 fully escaped names of 1,024 bytes."""
 NO_ANSWER = 0
 
 Headers = Sequence[tuple[str, str]]
@@ -30,7 +30,12 @@ Headers = Sequence[tuple[str, str]]
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """names: of objects, in order; none at the end. policy_index: of these rows. is_sharded: they lie in shards."""
+    """One page of a container listing.
+
+    names: The object names in order; empty at the end of the listing.
+    policy_index: The storage policy of these rows.
+    is_sharded: Whether the container's rows are in shards.
+    """
 
     names: tuple[str, ...]
     policy_index: int
@@ -38,7 +43,7 @@ class Page:
 
 
 class DirectClient:
-    """One per process; fine for many green threads."""
+    """The direct client. One instance per process can serve many green threads."""
 
     def __init__(self, *, conn_timeout_s: float, node_timeout_s: float, monotonic: Callable[[], float]) -> None:
         self._client = NodeClient(
@@ -49,35 +54,37 @@ class DirectClient:
         )
 
     def close(self) -> None:
-        """Close idle connections."""
+        """Closes idle connections."""
         self._client.close()
 
     def page(
         self, node: Node, partition: int, account: str, container: str, marker: str, policy_index: int | None = None
     ) -> Page | int:
-        """Names after a marker; else the status, NO_ANSWER for an answer that makes no sense, too. policy_index: whose
-        rows; None: the container's own."""
+        """Returns the names after a marker, or else the status, which is NO_RESPONSE for an invalid response too.
+
+        policy_index: The policy whose rows are listed; None for the container's own.
+        """
         query = "?format=json" + (f"&marker={quote(marker, safe='')}" if marker else "")
         headers = [] if policy_index is None else [of_policy(policy_index)]
         path = quoted(f"/{partition}/{account}/{container}") + query
-        answer = self._client.ask(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
-        if isinstance(answer, NodeFailure):
+        response = self._client.ask(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
+        if isinstance(response, NodeFailure):
             return NO_ANSWER
-        if answer.status != HTTPStatus.OK:
-            return answer.status
+        if response.status != HTTPStatus.OK:
+            return response.status
         try:
-            return _page(answer)
+            return _page(response)
         except (ValueError, TypeError, KeyError, RecursionError):
             return NO_ANSWER
 
     def delete(self, node: Node, partition: int, path: str, headers: Headers) -> int:
-        """The status, NO_ANSWER for none. path: /account/container[/object] as text."""
-        answer = self._client.ask(node, "DELETE", quoted(f"/{partition}{path}"), headers)
-        return answer.status if isinstance(answer, Reply) else NO_ANSWER
+        """Returns the status of a DELETE, or NO_RESPONSE. `path` is /account/container[/object], as text."""
+        response = self._client.ask(node, "DELETE", quoted(f"/{partition}{path}"), headers)
+        return response.status if isinstance(response, Reply) else NO_ANSWER
 
 
 def _page(reply: Reply) -> Page:
-    """Raises ValueError, TypeError or KeyError."""
+    """Parses a listing. Raises ValueError, TypeError or KeyError."""
     items: Any = json.loads(reply.body)
     if not isinstance(items, list):
         raise ValueError("not a listing")

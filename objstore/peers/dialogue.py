@@ -1,7 +1,7 @@
-"""Dialogue: one request whose answer comes while its body is still being sent, line by line both ways (SSYNC).
+"""A full-duplex request, whose response arrives line by line while its body is still being sent (SSYNC).
 
-Small pieces are gathered into chunks; read_line() sends what is gathered first, so that nobody waits for the other.
-All calls raise PeerError for what the peer does; every wait has the deadline that open() was given.
+Small writes are buffered into chunks. read_line() flushes the buffer first, so that the two sides cannot deadlock. All
+methods raise PeerError if the peer fails, and every wait has the timeout given to open_duplex().
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _LINE_BYTES = 65536
 
 
 class Dialogue:
-    """sent: bytes of body so far."""
+    """One open duplex request. `sent` counts the body bytes sent so far."""
 
     def __init__(self, connection: Connection, timeout_s: float) -> None:
         self._connection = connection
@@ -31,7 +31,8 @@ class Dialogue:
         self.sent = 0
 
     def send(self, data: bytes | memoryview) -> None:
-        """What is large leaves at once and uncopied, and may be overwritten afterwards."""
+        """Sends or buffers data. Large data is sent at once without copying, and its buffer can be reused
+        afterwards."""
         if len(data) >= _GATHER_BYTES:
             self.flush()
             self._connection.send(chunk_head(len(data)), self._timeout_s)
@@ -52,27 +53,27 @@ class Dialogue:
             self.sent += len(data)
 
     def read_line(self) -> str:
-        """The next line without its end, as code points 0 to 255. Raises PeerBroken at the end of the answer."""
+        """Returns the next line as Latin-1 text without its line end. Raises PeerBroken at the end of the response."""
         self.flush()
         line = self._connection.readline(_LINE_BYTES, self._timeout_s)
         if not line.endswith(b"\n"):
             if len(line) >= _LINE_BYTES:
-                raise BadResponse("a line without an end")
-            raise PeerBroken("the answer ends in the middle of the conversation")
+                raise BadResponse("a response line is too long")
+            raise PeerBroken("the response ended in the middle of the conversation")
         return line.decode("latin-1").rstrip("\r\n")
 
     def end(self) -> None:
-        """The conversation is over on both sides: keep the connection if it can be used again."""
+        """Ends a request that both sides have finished, and keeps the connection if it is reusable."""
         self.flush()
         self._connection.send(LAST_CHUNK, self._timeout_s)
         self._connection.mark_request_whole()
         if self._connection.read(1, self._timeout_s):
-            raise BadResponse("the answer goes on after its end")
+            raise BadResponse("the response continues after the end of the conversation")
         self._is_over = True
         self._connection.release()
 
     def close(self) -> None:
-        """Give up, unless it has ended."""
+        """Closes the connection, unless the request has ended normally."""
         if not self._is_over:
             self._connection.close()
 
@@ -80,9 +81,13 @@ class Dialogue:
 def open_dialogue(
     caller: Caller, node: Node, method: str, path: str, headers: Sequence[tuple[str, str]], timeout_s: float
 ) -> Dialogue | NodeFailure:
-    """Send a head and wait for a 200. path: below the device. timeout_s: for the head, and for every later wait.
+    """Sends the request head and waits for a 200.
 
-    A connection of its own: one that was idle may be dead, and a conversation cannot be sent twice."""
+    The request gets a new connection, because an idle one may be dead and the request cannot be replayed.
+
+    path: The path after the drive.
+    timeout_s: The timeout for the response head and for every later wait.
+    """
     address = node.replication_address
     connection = caller.pool.connect_new(*address, caller.connect_timeout_s)
     try:

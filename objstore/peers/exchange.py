@@ -1,10 +1,11 @@
-"""Exchange: one request to one node, driven without waiting, so that one green thread serves many nodes at once.
+"""One non-blocking request to one server, so that a single green thread can drive requests to many servers.
 
-Caller.start() connects and sends (idle connections make that free; a new one may take up to the connect timeout);
-Caller.connect() and send() do so one after the other, for who wants to know first which nodes can be reached. poll()
-looks whether the node has answered; wait_for_some() waits until any of many has. An exchange settles once: with `head`
-(the final one, or the 100 when an interim answer was asked for) or with `failure`. Outcomes are values: nothing here
-raises for what a peer does. Used by the proxy's reads and writes.
+BackendCaller.start() connects and sends. An idle connection makes that immediate, whereas a new one can take up to the
+connect timeout. BackendCaller.connect() and send() do the same in two steps, for callers that first need to know which
+servers are reachable. poll() checks for a response, and wait_for_some() waits until one of several exchanges has one.
+
+An exchange completes once, with either `head` or `failure`. The head is the final one, or the 100 Continue if an
+interim response was requested. A peer's failure raises no exception. The proxy's reads and writes are built on this.
 """
 
 from __future__ import annotations
@@ -25,15 +26,15 @@ from objstore.wire.times import TIMES
 _FINAL = HTTPStatus.OK
 """The lowest status that ends an exchange."""
 INTERIM_AT_MOST = 8
-"""Interim answers that are passed over in one look: whoever sends them without end would keep us looking for ever."""
+"""The most interim responses that one poll skips. A peer that sends them endlessly must not hold the proxy."""
 DRAIN_BYTES = 4096
-"""What is read of an answer that nobody wants."""
+"""The most bytes that are drained from an unwanted response."""
 SMALL_BODY_BYTES = 65536
-"""Answers that are read whole: error texts and the like."""
+"""The largest body that is read whole, such as an error message."""
 
 
 class Pool(Protocol):
-    """What an exchange needs of http.client.ConnectionPool; tests script it (tests.support.peers)."""
+    """The part of http.client.ConnectionPool that an exchange uses. Tests script it (tests.support.peers)."""
 
     def connect(self, host: str, port: int, timeout_s: float) -> Connection: ...
 
@@ -43,7 +44,7 @@ class Pool(Protocol):
 
 
 class BackendRequest(NamedTuple):
-    """A request but for the device. path: /partition/account… percent-encoded, with the query."""
+    """A request without its drive. `path` is /partition/account…, percent-encoded, with the query."""
 
     method: str
     path: str
@@ -61,7 +62,7 @@ def _device_prefix(device: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """An answer that is there already, with its whole body: of a Connection, what is asked of one after the head."""
+    """A complete response from a local read. It has the methods of a Connection that are used after the head."""
 
     head: ResponseHead
     body: bytes
@@ -77,20 +78,20 @@ class Found:
 
 
 class Finder(Protocol):
-    """Who may know an answer without asking the node (peers/local_objects.py)."""
+    """A reader that can produce a response without a request to the server (peers/local/objects.py)."""
 
     def has(self, node: Node) -> bool:
-        """Whether it may know an answer of this node."""
+        """Returns whether the reader may be able to respond for this replica."""
 
     def answer(self, node: Node, request: BackendRequest) -> Found | None: ...
 
     def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
-        """The answer of one of them, if it knows that so many have the same copy."""
+        """Returns one replica's response, if `count` of these replicas are known to have the same version."""
 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """How to reach nodes. use_replication: over the replication network."""
+    """Starts exchanges with servers, over the replication network if use_replication is passed."""
 
     pool: Pool
     connect_timeout_s: float
@@ -116,14 +117,17 @@ class Caller:
         return exchange
 
     def connect(self, node: Node, *, slot: int = 0, interim: bool = False, use_replication: bool = False) -> Exchange:
-        """An exchange that has a connection, or a failure, and has sent nothing yet."""
+        """Returns an exchange that has connected or failed, and has not sent anything yet."""
         exchange = Exchange(node, slot=slot, interim=interim)
         exchange.connect(self, node.replication_address if use_replication else node.address)
         return exchange
 
 
 class Exchange:
-    """slot: the caller's number for it. After settling with a head, read the body and release() the connection."""
+    """One request and its response. `slot` is the caller's number for it.
+
+    After the exchange has completed with a head, read the body and release() the connection.
+    """
 
     __slots__ = (
         "node",
@@ -151,7 +155,7 @@ class Exchange:
         self._wants_interim = interim
 
     def connect(self, caller: Caller, address: tuple[str, int], *, is_times: bool = False) -> None:
-        """is_times: for a request of TIMES and no other."""
+        """Opens the connection. With is_times, the connection may carry only a TIMES request."""
         self._caller = caller
         self._address = address
         try:
@@ -163,7 +167,7 @@ class Exchange:
             self._failed(error)
 
     def send(self, request: BackendRequest) -> None:
-        """Once, after connect(); nothing is sent where that failed."""
+        """Sends the request, once, after connect(). Sends nothing if the connection failed."""
         self._request = request
         if self.failure is not None:
             return
@@ -174,7 +178,7 @@ class Exchange:
             self._failed(error)
 
     def settle(self, request: BackendRequest, found: Found) -> None:
-        """In place of connect() and send()."""
+        """Completes the exchange with a local response, instead of connect() and send()."""
         self._request, self._connection, self.head = request, cast(Connection, found), found.head
 
     @property
@@ -192,7 +196,7 @@ class Exchange:
         return self.head is not None or self.failure is not None
 
     def poll(self) -> bool:
-        """Look for the answer, if the hub has told of anything; True once settled."""
+        """Reads the response head if the hub has reported data. Returns True once the exchange has completed."""
         if self.head is not None or self.failure is not None:
             return True
         connection = self._connection
@@ -201,11 +205,11 @@ class Exchange:
             return False
         try:
             head = connection.try_read_head()
-            passed_over = 0
+            skipped = 0
             while head is not None and head.status < _FINAL and not self._wants_interim:
-                passed_over += 1
-                if passed_over > INTERIM_AT_MOST:
-                    raise BadResponse(f"more than {INTERIM_AT_MOST} interim answers at once")
+                skipped += 1
+                if skipped > INTERIM_AT_MOST:
+                    raise BadResponse(f"more than {INTERIM_AT_MOST} interim responses in a row")
                 head = connection.try_read_head()
             self.head = head
         except PeerError as error:
@@ -213,12 +217,12 @@ class Exchange:
         return self.head is not None or self.failure is not None
 
     def expect_final(self) -> None:
-        """After a 100: settle again, with the final answer."""
+        """Reopens the exchange after a 100 Continue, so that it completes again with the final response."""
         self.head = None
         self._wants_interim = False
 
     def read_body(self, timeout_s: float, limit_bytes: int = SMALL_BODY_BYTES) -> bytes | None:
-        """The whole body, and the connection goes back to the pool; None when it broke."""
+        """Returns the whole body and releases the connection to the pool. Returns None if the connection fails."""
         try:
             body = self.connection.read_all(limit_bytes, timeout_s)
         except PeerError as error:
@@ -228,7 +232,7 @@ class Exchange:
         return body
 
     def discard(self) -> None:
-        """Let go of an answer nobody wants: reuse the connection when nothing is left on it, else close it."""
+        """Discards an unwanted response. The connection is reused if nothing is left to read, and closed otherwise."""
         if self._connection is None:
             return
         head = self.head
@@ -238,8 +242,7 @@ class Exchange:
             self._connection.close()
 
     def let_go(self, timeout_s: float) -> None:
-        """As discard(), of an answer whose head has come: a short one is read, so that the connection can be used
-        again."""
+        """Discards a response whose head has arrived. A short body is drained, so that the connection can be reused."""
         assert self.head is not None
         if self.head.length is not None and self.head.length <= DRAIN_BYTES:
             self.read_body(timeout_s)
@@ -247,11 +250,12 @@ class Exchange:
             self.discard()
 
     def fail(self, error: PeerError) -> None:
-        """Give the node up. What was sent may still arrive: a write with a timestamp does no harm then, it may help."""
+        """Fails the exchange. The request may still arrive, which is harmless or even useful for a timestamped
+        write."""
         self._failed(error)
 
     def abort(self, error: PeerError) -> None:
-        """Give the node up, and let nothing of the request arrive later (Connection.abort)."""
+        """Fails the exchange and ensures that no part of the request arrives later (Connection.abort)."""
         if self._connection is not None:
             self._connection.abort()
         self.head, self.failure = None, error
@@ -272,7 +276,7 @@ class Exchange:
         connection = self._connection
         if connection is not None:
             connection.close()
-            # An idle connection can die unnoticed: the request has not been seen, so it goes out once more.
+            # An idle connection can die unnoticed. The server has not seen the request, so it is sent once more.
             if isinstance(error, PeerBroken) and connection.is_reused and not connection.has_answer_begun:
                 assert self._caller is not None
                 self._connection = None
@@ -288,12 +292,12 @@ class Exchange:
 
 
 def wait_for_some(exchanges: Sequence[Exchange], deadline_s: float) -> list[Exchange]:
-    """Those that have settled, at least one; [] when the deadline (of green.monotonic) passed first."""
+    """Waits for exchanges to complete and returns them. Returns [] if the deadline (green.monotonic) passes first."""
     is_over = not exchanges
     while True:
-        settled = [exchange for exchange in exchanges if exchange.poll()]
-        # What came at the last moment counts.
-        if settled or is_over:
-            return settled
+        completed = [exchange for exchange in exchanges if exchange.poll()]
+        # A response that arrives at the deadline still counts.
+        if completed or is_over:
+            return completed
         first, *others = [exchange.connection for exchange in exchanges]
         is_over = green.monotonic() >= deadline_s or not first.wait_for_head(deadline_s, others)

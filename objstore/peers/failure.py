@@ -1,4 +1,4 @@
-"""NodeFailure: a node did not do what it was asked; a value, because that is to be expected."""
+"""The failure of a request to a server. It is a value rather than an exception, because failures are expected."""
 
 from __future__ import annotations
 
@@ -12,8 +12,13 @@ from objstore.runtime.listen import shown
 
 @dataclass(frozen=True, slots=True)
 class NodeFailure:
-    """reason: for the log, names the node. status: of its answer, None when there was none that could be understood.
-    is_lie: its answer is one that no honest node gives. is_timeout: it let a deadline pass."""
+    """A failed request.
+
+    reason: The message for the log, which names the replica.
+    status: The status of the response; None if there was no valid response.
+    is_lie: Whether the response was one that no correct server gives.
+    is_timeout: Whether the request timed out.
+    """
 
     reason: str
     status: int | None = None
@@ -22,12 +27,12 @@ class NodeFailure:
 
     @property
     def is_unmounted(self) -> bool:
-        """The node lives, but the device is not there or full."""
+        """Whether the server is up but the drive is missing or full."""
         return self.status == HTTPStatus.INSUFFICIENT_STORAGE
 
     @classmethod
     def of_status(cls, node: Node, status: int, what: str) -> NodeFailure:
-        return cls(f"{name_of(node)}: {what} was answered with {status}", status)
+        return cls(f"{name_of(node)}: {what} returned status {status}", status)
 
     @classmethod
     def of_error(cls, node: Node, error: Exception) -> NodeFailure:
@@ -36,9 +41,9 @@ class NodeFailure:
 
     @classmethod
     def of_lie(cls, node: Node, what: str) -> NodeFailure:
-        return cls(f"{name_of(node)}: refused what it says: {what}", is_lie=True)
+        return cls(f"{name_of(node)}: invalid response: {what}", is_lie=True)
 
 
 def name_of(node: Node) -> str:
-    """ip:port/device on the replication network."""
+    """Returns ip:port/device on the replication network."""
     return f"{shown(node.replication_address)}/{node.name}"

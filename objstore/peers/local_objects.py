@@ -1,10 +1,11 @@
-"""LocalObjects: objects on this machine's own drives, read without asking the server that keeps them.
+"""Reads objects from this node's own drives, without a request to their object server.
 
-A proxy and an object server on one machine see the same files. What the kernel has of an object in memory is read right
-here (runtime/cached_fs.py), as the object server would answer: no request is written, parsed and routed, and no other
-process woken. Whatever is not as plain as that, a server is asked as any other: bodies that are large, conditions and
-ranges, what has expired or is not there, what looks damaged or has no vote, and whatever a disk would have to be waited
-for (local_drive.py).
+A proxy and an object server on one node see the same files. If the kernel has an object in memory
+(runtime/cached_fs.py), the proxy builds the response that the object server would give. No request is written, parsed
+or routed, and no other process is woken.
+
+All other reads go to the server: large bodies, conditions and ranges, objects that expire or do not exist, copies that
+look damaged or are stale, and anything that would wait for the drive (drive.py).
 """
 
 from __future__ import annotations
@@ -54,11 +55,11 @@ _SERVER = "object-server"
 _READS = frozenset({"GET", "HEAD", TIMES})
 _CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range"})
 _DELETE_AT = "x-delete-at"
-_dates_of = itemgetter(WRITTEN, CHANGED)
+_timestamps_of = itemgetter(WRITTEN, CHANGED)
 
 
 class Drives(NamedTuple):
-    """Of an object server. memory: its recon_cache_path."""
+    """The drives of an object server. `memory` is its recon_cache_path."""
 
     devices: Devices
     memory: str
@@ -66,7 +67,7 @@ class Drives(NamedTuple):
 
 class LocalObjects:
     def __init__(self, drives: Mapping[Address, Drives], secrets: HashSecrets) -> None:
-        """drives: of the object servers here, by the address that the rings have of each."""
+        """Takes the drives of this node's object servers, keyed by each server's address in the rings."""
         self._drives = drives
         self._local: dict[tuple[Address, str, int], LocalDrive] = {}
         self._secrets = secrets
@@ -77,14 +78,16 @@ class LocalObjects:
 
     @classmethod
     def beside(cls, swift_dir: Path, secrets: HashSecrets) -> LocalObjects | None:
-        """Of the object servers whose files lie in a directory, or in one of a node below it; None where there is
-        none, or the kernel cannot tell what it has in memory."""
+        """Returns a reader for the object servers configured in a directory or in its node subdirectories.
+
+        Returns None if there are none, or if the kernel cannot report what it has in memory.
+        """
         drives = {}
         for file in (*swift_dir.glob(f"{_SERVER}.conf"), *swift_dir.glob(f"*/{_SERVER}.conf")):
             try:
                 settings, _ = ServerSettings.from_pairs(read_ini(file).pairs(DEFAULT))
             except ConfigError:
-                continue  # That server says so.
+                continue  # That server reports the error itself.
             places = LivePlaces(swift_dir, "object", (settings.bind_ip, settings.bind_port or ROLE_PORTS[_SERVER]))
             with guarding(settings.devices, DriveGuard(settings.devices, cluster_id(secrets), places)):
                 here = Drives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
@@ -96,57 +99,57 @@ class LocalObjects:
         return node.address in self._drives
 
     def answer(self, node: Node, request: BackendRequest) -> Found | None:
-        """What the node's server would answer; None where it has to be asked."""
+        """Returns the response that the replica's server would give, or None if the server must be queried."""
         if request is self._declined or node.address not in self._drives:
             return None
         policy_index = _policy_of_plain(request)
-        return None if policy_index is None else self._answer(node, request.method, policy_index, request.path)
+        return None if policy_index is None else self._respond(node, request.method, policy_index, request.path)
 
     def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
-        """The answer of one of these, where so many of them are here and have the same copy."""
+        """Returns one replica's response, if `count` of these replicas are local and have the same version."""
         here = [node for node in nodes if node.address in self._drives]
         if len(here) < count or (policy_index := _policy_of_plain(request)) is None:
             return None
-        found = self._answer(here[0], request.method, policy_index, request.path)
+        found = self._respond(here[0], request.method, policy_index, request.path)
         if found is None:
-            self._declined = request  # Too large, as a rule: another copy would be opened in vain, too.
+            self._declined = request  # Usually the object is too large, so opening another copy would be wasted too.
             return None
-        dates = _dates_of(found.head.headers)
+        timestamps = _timestamps_of(found.head.headers)
         for node in here[1:count]:
-            other = self._answer(node, TIMES, policy_index, request.path)
-            if other is None or _dates_of(other.head.headers) != dates:
+            other = self._respond(node, TIMES, policy_index, request.path)
+            if other is None or _timestamps_of(other.head.headers) != timestamps:
                 return None
         return here[0], found
 
-    def _answer(self, node: Node, method: str, policy_index: int, path: str) -> Found | None:
+    def _respond(self, node: Node, method: str, policy_index: int, path: str) -> Found | None:
         try:
             address = self._address(node.name, policy_index, path)
             drive = self._drive(node, policy_index)
             directory = DeviceLayout(drive.path).object(address)
-            # First: a copy that has caught up in between must not vouch for what was read before.
+            # Check this first, so that a backfill in between cannot validate data that was read earlier.
             if drive.is_known_to_vote(address.partition):
                 found = self._recent.find(directory, method, drive.stamp(directory))
                 if found is not None:
                     return found
-            read = drive.read(address.partition, partial(self._read_stamped, drive, directory, address, method))
+            read = drive.read(address.partition, partial(self._read_with_token, drive, directory, address, method))
         except (OSError, DomainError, DamagedObject, OtherName):
             return None
-        found, stamp = read or (None, None)
-        if found is not None and stamp is not None:
-            self._recent.keep(directory, method, stamp, found)
+        found, token = read or (None, None)
+        if found is not None and token is not None:
+            self._recent.keep(directory, method, token, found)
         return found
 
-    def _read_stamped(
+    def _read_with_token(
         self, drive: LocalDrive, directory: str, address: ObjectAddress, method: str
     ) -> tuple[Found | None, Stamp | None]:
-        """In the drive's thread: the response, and the stamp under which it may be kept."""
-        stamp = drive.stamp(directory)
-        is_settled = self._recent.is_settled(stamp)
-        return self._read(directory, address, method), stamp if is_settled else None
+        """Runs in the drive's thread. Returns the response, and the change token under which it may be cached."""
+        token = drive.stamp(directory)
+        is_settled = self._recent.is_settled(token)
+        return self._read(directory, address, method), token if is_settled else None
 
     def _read(self, directory: str, address: ObjectAddress, method: str) -> Found | None:
         if method == TIMES:
-            return self._how_new(directory)
+            return self._times(directory)
         stored = open_object(self._fs, directory, address)
         if isinstance(stored, Absent):
             return None
@@ -158,12 +161,12 @@ class LocalObjects:
         drive = self._local.get(key)
         if drive is None:
             here = self._drives[node.address]
-            votes = Votes(here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock())
-            drive = self._local[key] = LocalDrive(here.devices, node.name, votes, self._recent.is_settled)
+            sync_state = Votes(here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock())
+            drive = self._local[key] = LocalDrive(here.devices, node.name, sync_state, self._recent.is_settled)
         return drive
 
     def _address(self, device: str, policy_index: int, path: str) -> ObjectAddress:
-        """Raises BadRequest for what is no object. As a rule the next question is about the same one."""
+        """Returns an object's address, caching the last one. Raises BadRequest if the path is not an object's."""
         if path != self._path:
             names = backend_path(f"/-{unquote(path, 'latin-1')}", 5, 5)
             self._partition, self._name = names.partition, names.name
@@ -171,7 +174,7 @@ class LocalObjects:
             self._path = path
         return ObjectAddress(device, self._partition, policy_index, self._name, self._hash)
 
-    def _how_new(self, directory: str) -> Found | None:
+    def _times(self, directory: str) -> Found | None:
         live = resolve(self._fs.names(directory))
         if live.timestamp is None or live.data is None:
             return None
@@ -180,7 +183,7 @@ class LocalObjects:
 
 
 def _policy_of_plain(request: BackendRequest) -> int | None:
-    """The index of its policy; None for a request that is no plain read."""
+    """Returns the request's policy index, or None if it is not a plain read."""
     policy_index = 0
     for name, value in request.headers:
         known = name.lower()
@@ -192,7 +195,7 @@ def _policy_of_plain(request: BackendRequest) -> int | None:
 
 
 def object_headers(stored: StoredObject) -> dict[str, str]:
-    """What a GET or HEAD says about an object, without Content-Length."""
+    """Returns the headers of a GET or HEAD response for an object, without Content-Length."""
     headers = dict(stored.headers)
     headers.pop(CRC_HEADER, None)
     headers.pop(CONTENT_LENGTH, None)

@@ -1,11 +1,15 @@
-"""NodeClient: what a daemon asks of storage servers, one or many at once: every answer whole, or the reason why not.
+"""The client with which daemons call storage servers, one at a time or many at once.
 
-The core of all typed clients of daemons in this package: pooled connections to the replication address of a node, one
-deadline for heads and one for bodies, answers of a bounded size, and nothing raised for what a peer does. A question to
-every replica of a partition is one call (ask_all): who decides from the absence of a row, or removes the last trace of
-a task, must know who answered and who did not. A node that let a deadline pass may be left alone for a while: a daemon
-that has a hundred thousand things to send cannot wait for each. What is given up does not arrive later: a daemon sends
-it again, and counts that arrive late would be taken for new ones. See doc/formats/rings.md and doc/formats/servers.md.
+All typed daemon clients in this package are built on it. It uses pooled connections to replication addresses, has one
+timeout for heads and one for bodies, and bounds the size of responses. Every request yields a complete response or a
+NodeFailure; a peer's failure raises no exception.
+
+ask_all() queries every replica of a partition in one call. A daemon that acts on the absence of a row, or removes the
+last trace of a task, must know which replicas responded. A server that has timed out can be skipped for a while,
+because a daemon with a hundred thousand requests cannot wait for each. An abandoned request is aborted so that it
+cannot arrive later: the daemon will resend it, and late counts would be mistaken for new ones.
+
+See doc/formats/rings.md and doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -24,9 +28,9 @@ from objstore.runtime import green
 
 ANSWER_BYTES_MAX = 1 << 20
 BODY_PATIENCE = 6
-"""Answer deadlines that a whole body may take: a peer that drips must not hold a daemon for ever."""
+"""The time for a whole body, as a multiple of answer_s. A peer that trickles data must not hold a daemon forever."""
 REFUSAL_S = 0.1
-"""A connection that fails sooner was refused by a machine that is there."""
+"""A connection that fails sooner than this was refused by a node that is up."""
 _BODILESS = frozenset({"GET", "HEAD"})
 
 Address = tuple[str, int]
@@ -35,7 +39,7 @@ Headers = Sequence[tuple[str, str]]
 
 @dataclass(frozen=True, slots=True)
 class Timeouts:
-    """answer_s: until the head of an answer; a body may take BODY_PATIENCE times as long."""
+    """answer_s is the timeout for a response head. A body may take BODY_TIMEOUT_FACTOR times as long."""
 
     connect_s: float
     answer_s: float
@@ -43,7 +47,7 @@ class Timeouts:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """A node's answer, of any status. headers: lower-case names."""
+    """A server's response, with any status. Header names are in lower case."""
 
     node: Node
     status: int
@@ -56,7 +60,7 @@ class Reply:
 
 
 class Unresponsive(Protocol):
-    """Servers to be left alone: peers.unresponsive until they answer again, peers.recent_timeouts for a while."""
+    """Tracks the servers to skip. It is implemented by UnresponsiveServers and by RecentTimeouts."""
 
     def is_unresponsive(self, address: Address) -> bool: ...
 
@@ -64,9 +68,12 @@ class Unresponsive(Protocol):
 
 
 class NodeClient:
-    """agent: who asks, for the logs of the asked. headers: of every request. unresponsive: None asks all every time.
+    """The client of a daemon. One instance per process can serve many green threads.
 
-    One per process; fine for many green threads."""
+    agent: The caller's name, for the servers' logs.
+    headers: Headers for every request.
+    unresponsive: The servers to skip; with None, every server is always tried.
+    """
 
     def __init__(
         self,
@@ -84,7 +91,7 @@ class NodeClient:
         self._caller = Caller(self._pool, timeouts.connect_s, timeouts.answer_s)
 
     def close(self) -> None:
-        """Close idle connections."""
+        """Closes idle connections."""
         self._pool.close()
 
     def ask(
@@ -98,11 +105,15 @@ class NodeClient:
         answer_s: float | None = None,
         answer_bytes_max: int = ANSWER_BYTES_MAX,
     ) -> Reply | NodeFailure:
-        """path: below the device, from the partition on, percent-encoded, with the query. answer_s: this once."""
-        (answer,) = self.ask_all(
+        """Sends one request.
+
+        path: The percent-encoded path after the drive, starting with the partition and including the query.
+        answer_s: Overrides the response timeout for this request.
+        """
+        (result,) = self.ask_all(
             (node,), method, path, headers, body, answer_s=answer_s, answer_bytes_max=answer_bytes_max
         )
-        return answer
+        return result
 
     def ask_all(
         self,
@@ -115,32 +126,32 @@ class NodeClient:
         answer_s: float | None = None,
         answer_bytes_max: int = ANSWER_BYTES_MAX,
     ) -> list[Reply | NodeFailure]:
-        """The same question to many nodes at once: one answer per node, in their order."""
+        """Sends the same request to many replicas at once. Returns one result per replica, in order."""
         answer_s = answer_s or self._timeouts.answer_s
-        asked = list(nodes)
-        answers: list[Reply | NodeFailure | None] = [self._left_alone(node) for node in asked]
+        queried = list(nodes)
+        results: list[Reply | NodeFailure | None] = [self._skipped(node) for node in queried]
         waiting = [
             self._started(slot, node, BackendRequest(method, path, self._lines(node, method, headers, body), body))
-            for slot, node in enumerate(asked)
-            if answers[slot] is None
+            for slot, node in enumerate(queried)
+            if results[slot] is None
         ]
         try:
             deadline_s = green.monotonic() + answer_s
             while waiting:
-                settled = wait_for_some(waiting, deadline_s)
-                for exchange in settled or waiting:
-                    if not settled:
-                        exchange.abort(PeerTimedOut(f"no answer to {method} within {answer_s:g} s"))
-                    answers[exchange.slot] = self._answer(exchange, answer_s, answer_bytes_max)
-                waiting = [exchange for exchange in waiting if answers[exchange.slot] is None]
+                completed = wait_for_some(waiting, deadline_s)
+                for exchange in completed or waiting:
+                    if not completed:
+                        exchange.abort(PeerTimedOut(f"no response to {method} within {answer_s:g} s"))
+                    results[exchange.slot] = self._result(exchange, answer_s, answer_bytes_max)
+                waiting = [exchange for exchange in waiting if results[exchange.slot] is None]
         finally:
             for exchange in waiting:
-                exchange.abort(PeerBroken(f"{method} was given up"))
-        return [answer for answer in answers if answer is not None]
+                exchange.abort(PeerBroken(f"{method} was abandoned"))
+        return [result for result in results if result is not None]
 
-    def _left_alone(self, node: Node) -> NodeFailure | None:
+    def _skipped(self, node: Node) -> NodeFailure | None:
         if self._unresponsive is not None and self._unresponsive.is_unresponsive(node.replication_address):
-            return NodeFailure(f"{name_of(node)}: it let a deadline pass a moment ago", is_timeout=True)
+            return NodeFailure(f"{name_of(node)}: skipped after a recent timeout", is_timeout=True)
         return None
 
     def _lines(self, node: Node, method: str, headers: Headers, body: bytes) -> list[tuple[str, str]]:
@@ -153,7 +164,7 @@ class NodeClient:
     def _started(self, slot: int, node: Node, request: BackendRequest) -> Exchange:
         return self._caller.start(node, request, slot=slot, use_replication=True)
 
-    def _answer(self, exchange: Exchange, answer_s: float, answer_bytes_max: int) -> Reply | NodeFailure:
+    def _result(self, exchange: Exchange, answer_s: float, answer_bytes_max: int) -> Reply | NodeFailure:
         head = exchange.head
         if head is not None:
             body = b""
@@ -165,12 +176,12 @@ class NodeClient:
             if exchange.failure is None:
                 return Reply(exchange.node, head.status, head.headers, body)
         error = exchange.failure
-        assert error is not None, "settled without a head"
+        assert error is not None, "completed without a head"
         if self._unresponsive is not None and is_timeout(error, green.monotonic() - exchange.started_s):
             self._unresponsive.note_timeout(exchange.node.replication_address)
         return NodeFailure.of_error(exchange.node, error)
 
 
 def is_timeout(error: PeerError, elapsed_s: float) -> bool:
-    """Whether it cost us time: only that makes a server one to be left alone."""
+    """Returns whether a failure cost time. Only such failures cause a server to be skipped."""
     return isinstance(error, PeerTimedOut) or (isinstance(error, ConnectFailed) and elapsed_s >= REFUSAL_S)

@@ -1,8 +1,9 @@
-"""Rows of containers as daemons write and remove them: those of the system's queues (.expiring_objects,
-.misplaced_objects), which are no objects, and those of objects that are gone.
+"""Writes and removes container rows directly, without an object server.
 
-Rows are told directly to all members of the container, many in one request where a server takes that (UPDATE). The
+These are the entries of the system's queues (.expiring_objects, .misplaced_objects), which have no objects, and the
+rows of deleted objects. Rows are sent to all members of the container, in batches where a server supports UPDATE. The
 source of a moving replica and its destination count as one replica, which has a row only if both have stored it.
+
 See doc/formats/objects.md and doc/formats/databases.md.
 """
 
@@ -28,20 +29,19 @@ ROWS_AT_ONCE = 500
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """A row to be removed. timestamp: of its removal; a row that is newer stays."""
+    """A row to remove, with the timestamp of the removal. A newer row is kept."""
 
     name: str
     timestamp: Timestamp
 
 
 def direct_client(agent: str = "direct-client", unresponsive: Unresponsive | None = None) -> NodeClient:
-    """Asks all replicas of a container at once, with the timeouts of a daemon that has few questions. unresponsive: for
-    one that has many."""
+    """Returns a client with timeouts for a daemon that sends few requests. Busier daemons pass `unresponsive`."""
     return NodeClient(agent, Timeouts(1.0, 10.0), headers=OF_A_DAEMON, unresponsive=unresponsive)
 
 
 class QueueRows:
-    """ring: of containers, asked each time."""
+    """The writer of rows. `ring` returns the current container ring and is called for every write."""
 
     def __init__(self, calls: NodeClient, ring: Callable[[], Ring], secrets: HashSecrets) -> None:
         self._calls = calls
@@ -58,9 +58,14 @@ class QueueRows:
         policy_index: int = 0,
         by_quorum: bool = False,
     ) -> bool:
-        """Remove rows of one container; whether at least one of its primaries has taken every one of them, or half of
-        its primaries, rounded up (by_quorum); the others hear of it by replication. one_by_one: the container is
-        sharded, or may be. policy_index: of the rows."""
+        """Removes rows of one container, and returns whether at least one replica has stored every removal.
+
+        The other replicas get the removals by replication.
+
+        one_by_one: Sends the rows singly, because the container is or may be sharded.
+        policy_index: The storage policy of the rows.
+        by_quorum: Requires half of the replicas, rounded up, instead of one.
+        """
         updates = [ContainerUpdate("DELETE", account, container, row.name, policy_index, row.timestamp) for row in rows]
         is_taken = True
         for start in range(0, len(updates), ROWS_AT_ONCE):
@@ -71,22 +76,21 @@ class QueueRows:
         return is_taken
 
     def add(self, row: ContainerUpdate) -> list[Reply | NodeFailure]:
-        """Write one row, making the container where it is missing; what its primaries said."""
+        """Writes one row, creating the container if necessary. Returns the responses of its primaries."""
         partition, nodes = self._place(row.account, row.container)
         replies = self._send(partition, nodes, row)
         return [reply for node, reply in zip(nodes, replies, strict=True) if node.shares is None]
 
     def add_many(self, rows: Sequence[ContainerUpdate]) -> bool:
-        """Write rows of one container, making it where it is missing; whether most of its primaries have taken every
-        one."""
-        # The first alone, because that makes a container; UPDATE does not.
+        """Writes rows of one container, creating it if necessary. Returns whether a majority has stored every row."""
+        # Send the first row alone: a PUT creates the container, and UPDATE does not.
         if not self._add_by_majority(rows[0]):
             return False
         for start in range(1, len(rows), ROWS_AT_ONCE):
             some = rows[start : start + ROWS_AT_ONCE]
             partition, nodes = self._place(some[0].account, some[0].container)
             if not _is_majority(nodes, _accepted(self._send_several(partition, nodes, some))):
-                # Sharded, served by somebody who does not know UPDATE, or too many are away.
+                # The container is sharded, its servers do not support UPDATE, or too many are down.
                 if not all(map(self._add_by_majority, some)):
                     return False
         return True
@@ -109,16 +113,16 @@ class QueueRows:
 
     def _send(self, partition: int, nodes: Sequence[Node], update: ContainerUpdate) -> list[Reply | NodeFailure]:
         path = f"/{partition}/{update.account}/{update.container}/{update.obj}"
-        return self._ask(nodes, update.op, path, update.headers())
+        return self._request(nodes, update.op, path, update.headers())
 
     def _send_several(
         self, partition: int, nodes: Sequence[Node], updates: Sequence[ContainerUpdate]
     ) -> list[Reply | NodeFailure]:
-        """updates: of one container."""
+        """Sends rows of one container in one UPDATE."""
         path = f"/{partition}/{updates[0].account}/{updates[0].container}"
-        return self._ask(nodes, "UPDATE", path, *update_request(updates))
+        return self._request(nodes, "UPDATE", path, *update_request(updates))
 
-    def _ask(
+    def _request(
         self, nodes: Sequence[Node], method: str, path: str, headers: Mapping[str, str], body: bytes = b""
     ) -> list[Reply | NodeFailure]:
         lines = [(title(name), value) for name, value in headers.items()]

@@ -1,8 +1,8 @@
-"""RecentAnswers: what was answered about an object is true until something changes in its directory.
+"""A cache of locally read responses. An entry is valid until the object's directory changes.
 
-Each write, change and deletion of an object gives or takes a name there, and each of these sets the directory's time of
-change. A file system counts these times in ticks of its own, so that of two changes within one tick the second leaves
-no trace: what is read of a directory that changed a moment ago is not kept.
+Every write, update and deletion of an object adds or removes a name in its directory, which sets the directory's times.
+File systems count those times in ticks, so the second of two changes within one tick leaves no trace. Responses read
+from a directory that has only just changed are therefore not cached.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from objstore.http.head import ResponseHead
 from objstore.peers.exchange import Found
 
 BYTES_AT_MOST = 32 << 20
-"""In all; the oldest go."""
+"""The size of the whole cache. The least recently used entries are evicted."""
 BODY_BYTES_AT_MOST = 1 << 14
-"""Of one that is kept: reading a larger one costs more than finding it."""
+"""The largest body that is cached. For a larger one, reading the data costs more than locating it."""
 _HEAD_BYTES = 2048
-"""What one costs without its body, about."""
+"""The approximate size of an entry without its body."""
 _TICK_NS = 100_000_000
-"""More than any kernel's."""
+"""This exceeds the timestamp granularity of any kernel."""
 
 Stamp = tuple[int, int, int]
-"""Of a directory: its inode, when a name in it was given or taken, and when itself was last changed or moved."""
+"""A directory's change token: its inode, mtime and ctime."""
 
 
 class _Kept(NamedTuple):
@@ -34,16 +34,16 @@ class _Kept(NamedTuple):
 
 
 class RecentAnswers:
-    """By the directory that an answer is about, and the method that asked."""
+    """The cached responses, keyed by the object's directory and the request method."""
 
     def __init__(self, now_ns: Callable[[], int] = time.time_ns) -> None:
-        """now_ns: the clock that file systems go by."""
+        """Takes the clock that file systems use."""
         self._now_ns = now_ns
         self._kept: OrderedDict[tuple[str, str], _Kept] = OrderedDict()
         self._bytes = 0
 
     def find(self, directory: str, method: str, stamp: Stamp) -> Found | None:
-        """stamp: of the directory, taken after the question came."""
+        """Returns a cached response or None. `stamp` is the directory's token, taken after the request arrived."""
         key = (directory, method)
         kept = self._kept.get(key)
         if kept is None:
@@ -53,18 +53,20 @@ class RecentAnswers:
             return None
         self._kept.move_to_end(key)
         head = kept.found.head
-        # Whoever gets the answer may change its headers.
+        # Copy the headers, because the caller may change them.
         return Found(
             ResponseHead(head.status, head.reason, dict(head.headers), head.length, False, True), kept.found.body
         )
 
     def is_settled(self, stamp: Stamp) -> bool:
-        """Whether each change from now on gives the directory another stamp. Asked before it is read: however long that
-        takes, what comes meanwhile shows."""
+        """Returns whether any further change will alter the directory's token.
+
+        Call this before reading the directory, so that changes during a slow read are detected.
+        """
         return self._now_ns() - max(stamp[1:]) >= _TICK_NS
 
     def keep(self, directory: str, method: str, stamp: Stamp, found: Found) -> None:
-        """stamp: was settled before the directory was read."""
+        """Caches a response. `stamp` must have been stable (is_settled) before the directory was read."""
         if len(found.body) > BODY_BYTES_AT_MOST:
             return
         key = (directory, method)

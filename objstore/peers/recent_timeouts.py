@@ -1,7 +1,7 @@
-"""Servers that timed out lately: a daemon with a thousand things to send cannot wait for each of them anew.
+"""Tracks servers that timed out recently, so that a daemon with a thousand requests does not wait for each.
 
-Unlike unresponsive.py nothing is asked in the background: a server that answers OPTIONS at once may still be slow with
-whole databases, and a daemon's next pass comes anyway.
+Unlike unresponsive.py, this sends no probes. A server that responds to OPTIONS at once may still be slow with whole
+databases, and the daemon's next pass will retry it anyway.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ Address = tuple[str, int]
 
 
 class RecentTimeouts:
-    """A node_client.Unresponsive."""
+    """An implementation of node_client.Unresponsive."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic

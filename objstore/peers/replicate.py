@@ -1,4 +1,4 @@
-"""REPLICATE to object servers (wire/replicate_objects.py), typed. An answer is bounded, and checked to the letter."""
+"""The typed REPLICATE calls to object servers (wire/replication/). Responses are bounded and strictly validated."""
 
 from __future__ import annotations
 
@@ -14,13 +14,16 @@ from objstore.wire.request import of_policy
 from objstore.wire.summaries import Summary
 
 STAMPS_TIMEOUT_S = 10.0
-"""Nothing has to be hashed for them."""
+"""This is short, because change tokens need no hashing."""
 
 
 @dataclass(frozen=True, slots=True)
 class RemoteHashes:
-    """by_suffix: {} when the node has nothing of the partition. stamp: of its copy before it was asked, UNSETTLED where
-    it gives none."""
+    """A peer's suffix hashes.
+
+    by_suffix: The hashes; empty if the peer has nothing of the partition.
+    stamp: The change token of its partition from before the request; UNSTABLE if it provides none.
+    """
 
     by_suffix: dict[str, str]
     stamp: bytes
@@ -28,56 +31,56 @@ class RemoteHashes:
 
 @dataclass(frozen=True, slots=True)
 class ReplicateCalls:
-    """client: patient, for a partition that must be hashed first takes long."""
+    """The calls. `client` needs long timeouts, because a peer may have to hash a partition first."""
 
     client: NodeClient
 
     def suffix_hashes(self, node: Node, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
-        """A partition as the node has it."""
-        answer = self._ask(node, policy_index, replicate_objects.path(partition), stamps.WANTED)
-        if isinstance(answer, NodeFailure):
-            return answer
+        """Returns the peer's suffix hashes of a partition."""
+        response = self._request(node, policy_index, replicate_objects.path(partition), stamps.WANTED)
+        if isinstance(response, NodeFailure):
+            return response
         try:
-            return RemoteHashes(replicate_objects.decode(answer.body), stamps.stamp_in(answer.headers))
+            return RemoteHashes(replicate_objects.decode(response.body), stamps.stamp_in(response.headers))
         except ValueError as error:
             return NodeFailure.of_lie(node, str(error))
 
     def stamps(self, node: Node, policy_index: int, partition: int, question: bytes) -> Reply | NodeFailure:
-        """Whether copies there are as they were (replication/agreements.py); an answer of any status."""
+        """Queries whether the peer's partitions have changed (replication/agreements.py). Any status is returned."""
         headers = [of_policy(policy_index), ("Content-Type", stamps.CONTENT_TYPE)]
         return self.client.ask(node, "REPLICATE", f"/{partition}", headers, question, answer_s=STAMPS_TIMEOUT_S)
 
     def summaries(self, node: Node, policy_index: int, partitions: Sequence[int]) -> dict[int, Summary] | NodeFailure:
-        """Of as many of them as the node says; of none where it does not know the question."""
+        """Returns the summaries that the peer provides, which are none if it does not support the request."""
         headers = [of_policy(policy_index), ("Content-Type", summaries.CONTENT_TYPE)]
-        answer = self.client.ask(
+        response = self.client.ask(
             node, "REPLICATE", f"/{partitions[0]}", headers, summaries.question(partitions),
             answer_bytes_max=replicate_objects.ANSWER_BYTES,
         )  # fmt: skip
-        if isinstance(answer, NodeFailure):
-            return answer
-        return summaries.parse_answer(partitions, answer.headers, answer.body)
+        if isinstance(response, NodeFailure):
+            return response
+        return summaries.parse_answer(partitions, response.headers, response.body)
 
     def catch_up(
         self, node: Node, policy_index: int, partition: int, headers: Headers, body: bytes
     ) -> Reply | NodeFailure:
-        """Have the node bring what it has (wire/catch_up.py); an answer of any status."""
+        """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self.client.ask(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
 
     def rehash(self, node: Node, policy_index: int, partition: str, suffixes: Sequence[str]) -> NodeFailure | None:
-        """Have the node compute these again: files have been brought there that it does not know of."""
+        """Makes the peer rehash these suffixes, after files have been copied there without its knowledge."""
         for start in range(0, len(suffixes), replicate_objects.SUFFIXES_PER_REQUEST):
             some = suffixes[start : start + replicate_objects.SUFFIXES_PER_REQUEST]
-            answer = self._ask(node, policy_index, replicate_objects.path(partition, some))
-            if isinstance(answer, NodeFailure):
-                return answer
+            response = self._request(node, policy_index, replicate_objects.path(partition, some))
+            if isinstance(response, NodeFailure):
+                return response
         return None
 
-    def _ask(self, node: Node, policy_index: int, path: str, *more: tuple[str, str]) -> Reply | NodeFailure:
+    def _request(self, node: Node, policy_index: int, path: str, *more: tuple[str, str]) -> Reply | NodeFailure:
         headers = [of_policy(policy_index), *more]
-        answer = self.client.ask(node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.ANSWER_BYTES)
-        if isinstance(answer, NodeFailure):
-            return answer
-        if answer.status != HTTPStatus.OK:
-            return NodeFailure.of_status(node, answer.status, "REPLICATE")
-        return answer
+        response = self.client.ask(node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.ANSWER_BYTES)
+        if isinstance(response, NodeFailure):
+            return response
+        if response.status != HTTPStatus.OK:
+            return NodeFailure.of_status(node, response.status, "REPLICATE")
+        return response

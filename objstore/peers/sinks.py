@@ -1,8 +1,9 @@
-"""Sinks: the same body to several nodes from one green thread, with no blocking send to any of them.
+"""Sends the same body to several servers from one green thread, without blocking on any of them.
 
-A Sink is an exchange that has said 100 Continue, and what of the current block it has not taken yet. push() offers a
-block to all and returns when everybody has it in its socket's buffer; who takes nothing for `stall_s` while enough
-others go on is dropped. Blocks are views of the caller's buffer, shared by all sinks: it may be reused after push().
+A sink is an exchange that has received 100 Continue, together with the unsent part of the current block. push() offers
+a block to all sinks and returns when it is in every socket's buffer. A sink that accepts nothing for `stall_s` is
+dropped if enough others remain. Blocks are views of the caller's buffer, shared by all sinks, and the caller can reuse
+the buffer after push().
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ Piece = bytes | memoryview
 
 
 class Sink:
-    """exchange: settled with a 100."""
+    """One recipient of the body. Its exchange has completed with 100 Continue."""
 
     __slots__ = ("exchange", "offers", "_backlog", "_progress_s")
 
@@ -44,16 +45,16 @@ class Sink:
         self._progress_s = green.monotonic()
 
     def advance(self) -> None:
-        """Send what the kernel takes now. Raises PeerError."""
+        """Sends as much as the kernel accepts now. Raises PeerError."""
         connection = self.exchange.connection
         while self._backlog:
             sent = connection.try_send_pieces(list(islice(self._backlog, PIECES_AT_MOST)))
             if sent == 0:
                 return
             self._progress_s = green.monotonic()
-            self._strike_off(sent)
+            self._consume(sent)
 
-    def _strike_off(self, sent: int) -> None:
+    def _consume(self, sent: int) -> None:
         while sent:
             piece = self._backlog[0]
             if sent < len(piece):
@@ -64,7 +65,7 @@ class Sink:
 
 
 class Sinks:
-    """needed: how many must stay; with fewer the upload has failed. on_lost: told of every sink that is dropped."""
+    """The sinks of one upload, which fails if fewer than `needed` remain. on_lost is called for each dropped sink."""
 
     def __init__(
         self,
@@ -76,13 +77,17 @@ class Sinks:
         *,
         is_seat_shared: bool = False,
     ) -> None:
-        """stall_s: for a sink that the others can do without; patience_s: for one that they cannot.
-        is_seat_shared: two of the sinks count as one, so that a quorum may take one more than `needed`."""
+        """Stores the sinks and their limits.
+
+        stall_s: The timeout for a sink that the quorum does not need.
+        patience_s: The timeout for a sink that it does need.
+        is_seat_shared: Two of the sinks count as one, so that a quorum may take one more than `needed`.
+        """
         self._indispensable = needed + is_seat_shared
         self.live = list(sinks)
         self._needed = needed
         self._stall_s = stall_s
-        self._patience_s = patience_s
+        self._timeout_s = patience_s
         self._on_lost = on_lost
 
     @property
@@ -90,16 +95,17 @@ class Sinks:
         return len(self.live) >= self._needed
 
     def push_to_all(self, pieces: Sequence[Piece]) -> None:
-        """push() of the same pieces to everybody."""
+        """Calls push() with the same pieces for every sink."""
         self.push(lambda _: pieces)
 
     def push(self, pieces_of: Callable[[Sink], Sequence[Piece]]) -> None:
-        """Offer a block to every sink and wait until each has taken it or is dropped. Check is_enough afterwards."""
+        """Offers a block to every sink and waits until each has accepted it or is dropped. Check is_enough
+        afterwards."""
         for sink in self.live:
             sink.offer(pieces_of(sink))
         waiting = self._advance(self.live)
         while waiting and self.is_enough:
-            limit_s = self._stall_s if len(self.live) > self._indispensable else self._patience_s
+            limit_s = self._stall_s if len(self.live) > self._indispensable else self._timeout_s
             wait_s = max(0.0, min(sink.stalled_since_s for sink in waiting) + limit_s - green.monotonic())
             green.wait_any((), [sink.exchange.connection.fd for sink in waiting], wait_s)
             waiting = self._advance(waiting)
@@ -107,7 +113,7 @@ class Sinks:
             waiting = [sink for sink in waiting if sink in self.live]
 
     def drop_ended(self) -> None:
-        """Drop who has closed the connection or answered already: the kernel takes bytes for one that is dead, too."""
+        """Drops the sinks that have closed or already responded. The kernel accepts bytes even for a dead peer."""
         for sink in list(self.live):
             try:
                 head = sink.exchange.connection.try_read_head()
@@ -115,16 +121,16 @@ class Sinks:
                 self._lose(sink, error)
                 continue
             if head is not None and head.status >= HTTPStatus.OK:
-                self._lose(sink, PeerBroken(f"answered {head.status} before the end of the body"))
+                self._lose(sink, PeerBroken(f"responded with {head.status} before the end of the body"))
 
     def close(self) -> None:
-        """Abandon the upload: the servers see it end early and keep nothing."""
+        """Abandons the upload. The servers see it end early and keep nothing."""
         for sink in self.live:
             sink.exchange.discard()
         self.live.clear()
 
     def _advance(self, sinks: Sequence[Sink]) -> list[Sink]:
-        """Those that still have something to send."""
+        """Sends to each sink, and returns those that still have unsent data."""
         waiting = []
         for sink in list(sinks):
             try:
@@ -139,10 +145,10 @@ class Sinks:
     def _drop_stalled(self, sinks: Sequence[Sink], limit_s: float) -> None:
         now_s = green.monotonic()
         for sink in sinks:
-            # One at a time: the next may be the one that the others cannot do without.
-            limit_now_s = self._stall_s if len(self.live) > self._indispensable else self._patience_s
+            # Recompute the limit for each sink: after one is dropped, the quorum may need the next.
+            limit_now_s = self._stall_s if len(self.live) > self._indispensable else self._timeout_s
             if now_s - sink.stalled_since_s >= limit_now_s:
-                self._lose(sink, PeerTimedOut(f"took nothing for {limit_now_s:g} s"))
+                self._lose(sink, PeerTimedOut(f"accepted no data for {limit_now_s:g} s"))
 
     def _lose(self, sink: Sink, error: PeerError) -> None:
         self.live.remove(sink)

@@ -1,13 +1,13 @@
-"""Unresponsive servers: those that let a deadline pass are left alone until they answer again.
+"""Tracks unresponsive servers, which are skipped from a timeout until they respond again.
 
-A frozen process still accepts connections, so every request to it waits for its whole timeout. A caller that has waited
-in vain reports that with note_timeout(). From then on is_unresponsive() holds until the server has answered an OPTIONS,
-which a green thread sends at once: a server that was merely slow with a request is trusted again within milliseconds, a
-frozen one as soon as it goes on, and no client waits for finding out.
+A frozen process still accepts connections, so every request to it waits for its whole timeout. A caller reports a
+timeout with note_timeout(). is_unresponsive() is then true until the server responds to an OPTIONS probe, which a green
+thread sends at once. A server that was merely slow is trusted again within milliseconds, and a frozen one as soon as it
+resumes. No client waits for the probe.
 
-Servers that share a machine often freeze together, and each would cost a request its timeout. So while one of a group
-is unresponsive the others are under suspicion: the first request that wants one goes elsewhere, and has it asked as
-well. What answers is trusted whatever its group does.
+Servers on one node often freeze together, and each would cost a request its timeout. While one server of a group is
+unresponsive, the others are therefore suspected: the first request for one of them goes elsewhere and triggers a probe.
+A server that responds is trusted regardless of its group.
 """
 
 from __future__ import annotations
@@ -20,20 +20,22 @@ from objstore.runtime import green
 
 Address = tuple[str, int]
 Answers = Callable[[Address], bool]
-"""Put a question to a server and wait: False when it let the time pass. Raises nothing."""
+"""Probes a server and returns False if the probe timed out. Raises no exception."""
 
 LAPSE_S = 60.0
-"""Unresponsive for so long, a server is tried again by a request, as with error limiting: our question may be lost."""
+"""After this time, requests try an unresponsive server again, as with error limiting, in case the probe was lost."""
 PATIENCE_S = 5.0
-"""How long one question waits, on one connection."""
+"""The timeout of one probe, on one connection."""
 PAUSE_S = 0.5
 _REPLY_BYTES = 65536
 _log = logging.getLogger("objstore.peers")
 
 
 def options(address: Address) -> bool:
-    """Answers by OPTIONS /, which every storage server knows. A refusal or a broken connection is an
-    answer, too: it costs nobody time."""
+    """Probes with OPTIONS /, which every storage server supports.
+
+    A refused or broken connection counts as a response, because it costs no time.
+    """
     host, port = address
     named = f"[{host}]" if ":" in host else host
     headers = [("Host", f"{named}:{port}"), ("Connection", "close"), ("Content-Length", "0")]
@@ -50,17 +52,19 @@ def options(address: Address) -> bool:
 
 
 class UnresponsiveServers:
-    """One per process. Its green threads end when their server answers, after lapse_s at the latest."""
+    """The unresponsive servers of a process. Each probe thread ends when its server responds, or after lapse_s."""
 
     def __init__(self, answers: Answers = options, lapse_s: float = LAPSE_S) -> None:
-        self._answers = answers
+        self._probe = answers
         self._lapse_s = lapse_s
         self._groups: dict[Address, Hashable] = {}
         self._cleared: dict[Hashable, set[Address]] = {}
 
     def note_timeout(self, address: Address, group: Hashable = None) -> bool:
-        """A request to the server timed out; True for the first one since it answered. group: servers that are likely
-        to freeze with it, None for none."""
+        """Records a timeout. Returns True for the first one since the server last responded.
+
+        group: Identifies the servers that are likely to freeze with this one; None if there are none.
+        """
         if address in self._groups:
             return False
         self._suspect(address, group)
@@ -68,15 +72,15 @@ class UnresponsiveServers:
 
     @property
     def is_empty(self) -> bool:
-        """Nearly always."""
+        """Whether no server is unresponsive, which is nearly always the case."""
         return not self._groups
 
     def has_timed_out(self, address: Address) -> bool:
-        """Whether the server was asked and has not answered yet. Suspects nobody."""
+        """Returns whether a probe of the server is outstanding. This does not start one."""
         return address in self._groups
 
     def is_unresponsive(self, address: Address, group: Hashable = None) -> bool:
-        """Whether to do without the server for now."""
+        """Returns whether to skip the server for now."""
         if address in self._groups:
             return True
         cleared = self._cleared.get(group) if group is not None else None
@@ -89,18 +93,18 @@ class UnresponsiveServers:
         self._groups[address] = group
         if group is not None:
             self._cleared.setdefault(group, set()).discard(address)
-        green.spawn(self._ask, address)
+        green.spawn(self._run_probes, address)
 
-    def _ask(self, address: Address) -> None:
+    def _run_probes(self, address: Address) -> None:
         lapse_at_s = green.monotonic() + self._lapse_s
-        has_answered = False
+        has_responded = False
         try:
-            while not (has_answered := self._answers(address)) and green.monotonic() < lapse_at_s:
+            while not (has_responded := self._probe(address)) and green.monotonic() < lapse_at_s:
                 green.sleep(PAUSE_S)
         finally:
             self._trust(address)
-        if not has_answered:
-            _log.warning("peer=%s:%d unresponsive for %.0f s: tried again", *address, self._lapse_s)
+        if not has_responded:
+            _log.warning("peer=%s:%d unresponsive for %.0f s; requests will try it again", *address, self._lapse_s)
 
     def _trust(self, address: Address) -> None:
         group = self._groups.pop(address)

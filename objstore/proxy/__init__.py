@@ -1,1 +1,12 @@
-"""Layer 5: the proxy: client requests in, quorum decisions, backend requests out."""
+"""The proxy server: it accepts client requests, sends them to the replicas and decides the response by quorum.
+
+app, routing       the WSGI application, and the parsing of paths
+handlers/          one module for each kind of client request
+filter_services/   services for the filters in front of the proxy
+consistency/       conditional writes, aborts, rows of listings and container deletion
+shards/            containers that Swift has sharded
+info_cache         cached account and container info
+services           ring lookups, and the entry points to reads and writes
+read/, write/      one read or write across the replicas of a partition
+nodes/             replica order and error limiting
+"""

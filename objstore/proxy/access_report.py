@@ -1,10 +1,11 @@
-"""Who may do what to a container or an object, and by which rule.
+"""Reports what a user may do with a container or an object, and which rule decides it.
 
     GET /v1/ACCOUNT/CONTAINER?access-of=OBJECT&user=ACCOUNT:USER
 
-for the account's owners, and for who administers all accounts. Each right is the request that would use it, judged as
-every request is (http/access.denial) and then not carried out: there is no second evaluation that could differ.
-Conditions of a policy are about who asks this: the address, the time, the client program.
+The report is available to the account's owners and to reseller admins. For each right, the proxy builds the request
+that would use it and authorizes that like any other request (denial() in http/access.py), without executing it. There
+is thus no second evaluator that could disagree. Policy conditions see the address, the time and the user agent of the
+client that requests the report.
 """
 
 from __future__ import annotations
@@ -31,13 +32,13 @@ from objstore.http.subrequest import child_environ
 
 PARAMETER = "access-of"
 MEDIA_TYPE = "application/vnd.objstore.access+json"
-"""No plain JSON: that would be taken for a listing on its way out."""
+"""Plain JSON would be mistaken for a listing by the filters."""
 _ANY_OBJECT = "*"
-"""Stands for an object that no rule names: patterns for all objects fit it, others do not."""
+"""Represents an object that no rule names: it matches patterns for all objects, and no others."""
 _BLOCKS = (IGNORE_PUBLIC_ACLS, RESTRICT_PUBLIC_BUCKETS)
-"""Those that keep somebody out. The others are about changes."""
+"""The public access blocks that deny access. The others restrict changes of settings."""
 _RIGHTS = (("read", "GET"), ("write", "PUT"), ("delete", "DELETE"), ("list", "GET"))
-_OF_WHO_ASKS = (
+_CALLER_KEYS = (
     keys.REMOTE_USER,
     keys.RESELLER,
     keys.S3_REQUEST,
@@ -52,7 +53,7 @@ _OF_WHO_ASKS = (
 
 
 class _Unknown(Exception):
-    """Too few servers answer to say so."""
+    """Too few servers responded to decide a right."""
 
 
 class AccessReports:
@@ -64,7 +65,7 @@ class AccessReports:
         return PARAMETER in request.environ.get("QUERY_STRING", "") and PARAMETER in request.query
 
     def answer(self, request: Request, path: ClientPath) -> Response:
-        """path: of a container. Raises BadRequest for what is no user."""
+        """Returns the report for the container at `path`. Raises BadRequest for a malformed user name."""
         environ = request.environ
         refused = _refusal(request)
         if refused is not None:
@@ -74,22 +75,26 @@ class AccessReports:
         if not info.exists:
             is_gone = info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
             return page(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.SERVICE_UNAVAILABLE)
-        # Keystone tells nobody's roles but those of who asks.
+        # Keystone reveals only the roles of the caller.
         knows_users = bool(self.users) and IDENTITY not in environ
         user = request.query.get("user", "")
         if user and not knows_users:
-            return page(HTTPStatus.NOT_IMPLEMENTED, "Here users cannot be looked up: leave out `user`, for everybody.")
+            reason = "This cluster cannot look up users. Omit `user` to get the report for anonymous clients."
+            return page(HTTPStatus.NOT_IMPLEMENTED, reason)
         try:
-            become = self._become(user)
-            rights = [_right(request, path, info, become, *each) for each in _RIGHTS]
+            impersonate = self._impersonator(user)
+            rights = [_right(request, path, info, impersonate, *each) for each in _RIGHTS]
         except (_Unknown, UsersAway):
             return page(HTTPStatus.SERVICE_UNAVAILABLE)
         report = {"user": user, "knows_users": knows_users, "rights": rights}
         return Response(HTTPStatus.OK, {"content-type": MEDIA_TYPE}, json.dumps(report).encode())
 
-    def _become(self, user: str) -> Callable[[Environ], None]:
-        """What makes a request that of a user; of nobody's for "". Whoever is not known is judged by the name alone, so
-        that nobody finds out here whom there is. Raises BadRequest, UsersAway."""
+    def _impersonator(self, user: str) -> Callable[[Environ], None]:
+        """Returns a function that makes a request appear to come from `user`, or from an anonymous client for "".
+
+        An unknown user is evaluated by name alone, so that the report does not reveal which users exist. Raises
+        BadRequest and UserDirectoryUnavailable.
+        """
         if not user:
             return lambda environ: None
         account, colon, name = user.partition(":")
@@ -100,8 +105,10 @@ class AccessReports:
 
 
 def _refusal(request: Request) -> Response | None:
-    """For who does not own the account. The container's own rules have no say: its owner may look at them even where
-    they keep everybody out."""
+    """Returns an error response unless the caller owns the account.
+
+    The container's own rules are ignored, so that its owner can inspect them even if they deny all access.
+    """
     environ = request.environ
     authorize = environ.get(keys.AUTHORIZE)
     if authorize is None:
@@ -114,29 +121,34 @@ def _refusal(request: Request) -> Response | None:
 
 
 def _right(
-    request: Request, path: ClientPath, info: ContainerInfo, become: Callable[[Environ], None], right: str, method: str
+    request: Request,
+    path: ClientPath,
+    info: ContainerInfo,
+    impersonate: Callable[[Environ], None],
+    right: str,
+    method: str,
 ) -> dict[str, Any]:
-    """Raises _Unknown."""
-    of_container = f"/{path.version}/{path.account}/{path.container}"
+    """Evaluates one right and returns its entry in the report. Raises _Unknown."""
+    container_path = f"/{path.version}/{path.account}/{path.container}"
     obj = request.query[PARAMETER] or _ANY_OBJECT
-    target = of_container if right == "list" else f"{of_container}/{obj}"
+    target = container_path if right == "list" else f"{container_path}/{obj}"
 
     def judged(info: ContainerInfo) -> tuple[bool, Ground]:
         environ = child_environ(request.environ, method, wsgi_of(target), source="AR")
-        for key in _OF_WHO_ASKS:
+        for key in _CALLER_KEYS:
             environ.pop(key, None)
-        become(environ)
+        impersonate(environ)
         refused = denial(Request(environ), info.read_acl if method == "GET" else info.write_acl, info)
         if refused is not None and refused.status == HTTPStatus.SERVICE_UNAVAILABLE:
             raise _Unknown
         fallback = NO_RULE if refused is not None else NO_LOGIN
         return refused is None, environ.get(keys.GROUND, fallback)
 
-    is_allowed, ground = judged(info)
+    is_allowed, reason = judged(info)
     blocks = info.sysmeta.get(BLOCK)
-    if ground is NO_RULE and blocks:
+    if reason is NO_RULE and blocks:
         others = {name: value for name, value in info.sysmeta.items() if name != BLOCK}
         if judged(replace(info, sysmeta=others))[0]:
-            ground = (PUBLIC_ACCESS_BLOCK, [each for each in blocks.split(",") if each in _BLOCKS])
-    kind, names = ground
-    return {"right": right, "is_allowed": is_allowed, "rule": kind, "names": sorted(names), "text": explained(ground)}
+            reason = (PUBLIC_ACCESS_BLOCK, [each for each in blocks.split(",") if each in _BLOCKS])
+    kind, names = reason
+    return {"right": right, "is_allowed": is_allowed, "rule": kind, "names": sorted(names), "text": explained(reason)}

@@ -38,7 +38,7 @@ class Accounts:
         return self._services.cluster.limits
 
     def read(self, request: Request, path: ClientPath) -> Response:
-        """GET and HEAD."""
+        """Handles GET and HEAD."""
         account = _account(path)
         place = self._services.account_place(account)
         limit = self._limits.account_listing_limit
@@ -77,8 +77,10 @@ class Accounts:
         return self._write(request, path)
 
     def create(self, environ: Environ, account: str) -> bool:
-        """Make an account on behalf of whoever uses it first; True when a quorum has it. Of the request it takes what
-        filters want to be known of the account."""
+        """Creates an account on its first use, and returns True if a quorum has stored it.
+
+        Only the account sysmeta that filters have set is taken from the request.
+        """
         place = self._services.account_place(account)
         headers = [("Host", "localhost"), ("X-Timestamp", self._services.clock.now().internal)]
         if environ.get(TRANSACTION_ID):
@@ -109,20 +111,20 @@ class Accounts:
             ("Content-Length", "0"),
         ]
 
-        def write(stamp: Timestamp) -> Write:
-            dates = [("Host", "localhost"), ("X-Timestamp", stamp.internal)]
-            backend = BackendRequest(request.method, place.path, [*dates, *headers])
+        def write(timestamp: Timestamp) -> Write:
+            common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal)]
+            backend = BackendRequest(request.method, place.path, [*common, *headers])
             return self._services.write(place, same_for_all(backend), use_replication=uses_replication(request.environ))
 
-        date = date_of(self._services, request, place)
-        if date is None:
+        chosen = date_of(self._services, request, place)
+        if chosen is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         with self._infos.changing(account):
-            written = date.written(request, self._services.clock, write)
+            written = chosen.written(request, self._services.clock, write)
         self._infos.await_leases(written)
         response = write_answer(written, (account_info.STATUS,))
         if response.status == HTTPStatus.NOT_FOUND:
-            # Recorded so: a missing account is the one refusal without a text (acct-put-reseller).
+            # As in Swift's recorded response (acct-put-reseller), this is the only error without a body.
             response.body = b""
         return response
 
@@ -133,7 +135,7 @@ def _account(path: ClientPath) -> str:
 
 
 def empty_account(method: str, now: Timestamp) -> Response:
-    """What an account that nobody has used yet looks like, where accounts come into being by themselves."""
+    """Returns the response for an account that has not been used yet and will be created automatically."""
     headers = {
         "content-type": JSON,
         **account_info.usage(0, 0, 0),

@@ -1,15 +1,16 @@
-"""A read of an object that a majority of the primaries agrees on: it never misses an acknowledged write.
+"""Quorum reads of objects, with read repair. A quorum read never misses an acknowledged write.
 
-One primary is sent the client's request, and as many others as make a majority are asked how new their copies are
-(wire/times.py). As a rule all say the same, and the first one's answer is the client's. Else the others are asked, the
-copies made level where they have to be, and whoever has the right one is sent the request (agreement.py). Without a
-majority nobody knows: 503.
+The proxy sends the client's request to one primary, and a TIMES request (wire/consistency/times.py) to as many others
+as complete a majority. Usually all report the same version, and the client gets the first primary's response. Otherwise
+the proxy queries the remaining primaries, repairs replicas where necessary, and sends the request to a replica with the
+right version (consistency/read_quorum.py). Without a majority the result is 503.
 
-What no majority has had may be a write that its proxy is about to date again, or to answer with 404 (withdrawal.py). So
-those who were brought something are asked again: either side may have got something else meanwhile.
+A version that no majority has had may be a write that its proxy is about to retry with a new timestamp, or to fail with
+404 (proxy/consistency/write_abort.py). Repaired replicas are therefore queried again: either side may have received
+another write in the meantime.
 
-Where no primary has heard of the name the handoffs are asked as by any read (read.py): it may have been stored while
-all primaries were away, by a policy that allows that.
+If no primary has a record of the name, the proxy queries the handoffs as in any read (first_response.py). Under a
+policy that allows it, the object may have been stored while all primaries were down.
 """
 
 from __future__ import annotations
@@ -26,25 +27,25 @@ from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.times import Times
 
 _ROUNDS_AT_MOST = 16
-"""The name may be written all the time; each round finds it newer."""
-_LEVELLINGS = 4
-"""How often copies are made level and asked again. Where the name is written all the time they never say the same: then
-it has to do that a majority has gone beyond what is answered."""
-_FAILURES = 2
-_UNDER_WAY_S = 60.0
-"""How long after its date a write may still be withdrawn, with room for clocks that differ."""
-_DATES = (WRITTEN, CHANGED)
+"""Bounds the read of an object that is written continuously, so that each round finds a newer version."""
+_REPAIRS_MAX = 4
+"""How often replicas are repaired and queried again. Under continuous writes they never agree, and the read then
+accepts a version that a majority has reached or passed."""
+_FAILURES_MAX = 2
+_IN_FLIGHT_S = 60.0
+"""How long after its timestamp a write can still be aborted, with an allowance for clock skew."""
+_TIMESTAMPS = (WRITTEN, CHANGED)
 _WITH_COPY = frozenset(
     {HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE}
 )
 
 
 def may_be_under_way(stamp: Timestamp, clock: Clock) -> bool:
-    return abs(clock.now().seconds - stamp.seconds) < _UNDER_WAY_S
+    return abs(clock.now().seconds - stamp.seconds) < _IN_FLIGHT_S
 
 
 class FoundRead:
-    """As an AgreedRead that has run, where a majority of the copies is on this machine and nobody had to be asked."""
+    """The result of a quorum read that needed no request, because a majority of the replicas is on this node."""
 
     __slots__ = ("status", "heads", "winner")
 
@@ -56,17 +57,20 @@ class FoundRead:
 
 
 class AgreedRead:
-    """run() once; then `winner` (its head is final, its body unread), or `status` and `heads`, as of a Read.
-    knows_nothing: no primary has heard of the name."""
+    """One quorum read of an object.
+
+    Call run() once. The result is then `winner`, whose head is final and whose body is unread, or else `status` and
+    `heads`, as in FirstResponseRead. `knows_nothing` is true if no primary has a record of the name.
+    """
 
     def __init__(self, calls: PrimaryCalls, clock: Clock, *, is_thorough: bool = False) -> None:
-        """is_thorough: all primaries are asked and made level, for a write whose condition each of them judges."""
+        """With is_thorough, the read queries and repairs all primaries, for a write whose condition each evaluates."""
         self._calls = calls
         self._clock = clock
         self._is_thorough = is_thorough
-        self._agreement = Agreement(calls.seats.count, calls.seats.shared)
-        self._voters = Voters(calls.seats)
-        self._levellings = self._failures = 0
+        self._quorum = Agreement(calls.seats.count, calls.seats.shared)
+        self._in_sync = Voters(calls.seats)
+        self._repair_count = self._failures = 0
         self._full: Exchange | None = None
         self.winner: Exchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
@@ -74,85 +78,86 @@ class AgreedRead:
         self.knows_nothing = False
 
     def run(self) -> None:
-        calls, agreement = self._calls, self._agreement
+        calls, quorum = self._calls, self._quorum
         calls.ask_next(calls.request)
-        for _ in range((len(calls.nodes) if self._is_thorough else agreement.majority) - 1):
+        for _ in range((len(calls.nodes) if self._is_thorough else quorum.majority) - 1):
             calls.ask_next(calls.how_new)
         try:
             if self._is_thorough:
-                self._make_all_level()
+                self._repair_all()
             elif self._is_agreed_at_once():
                 return
             for _ in range(_ROUNDS_AT_MOST):
-                holders = self._listen()
-                if holders and self._will_do(holders):
-                    if self._answer(holders):
+                holders = self._collect_responses()
+                if holders and self._is_acceptable(holders):
+                    if self._respond(holders):
                         return
-                elif not agreement.is_quorate or self._failures == _FAILURES or not self._make_level():
+                elif not quorum.is_quorate or self._failures == _FAILURES_MAX or not self._repair():
                     break
-            self.knows_nothing = agreement.is_quorate and agreement.knows_nothing
+            self.knows_nothing = quorum.is_quorate and quorum.knows_nothing
             self._drop_full()
         finally:
             calls.close()
 
     def _is_agreed_at_once(self) -> bool:
-        """Of three primaries two say word for word the same, as they nearly always do: nothing has to be understood."""
-        if self._agreement.majority != 2:
+        """Takes the fast path: two of three primaries return identical timestamps, which then need not be parsed."""
+        if self._quorum.majority != 2:
             return False
-        answered: list[Exchange] = []
-        while len(answered) < 2 and (settled := self._calls.wait()):
-            answered += settled
-        full = next((each for each in answered if each.request is self._calls.request), None)
-        other = next((each for each in answered if each is not full), None)
+        responded: list[Exchange] = []
+        while len(responded) < 2 and (completed := self._calls.wait()):
+            responded += completed
+        full = next((each for each in responded if each.request is self._calls.request), None)
+        other = next((each for each in responded if each is not full), None)
         if full is not None and other is not None and self._is_same_copy(full, other):
             assert full.head is not None
             self._calls.let_go(other)
             self.status, self.winner = full.head.status, full
             return True
-        for exchange in answered:
-            self._take(exchange)
+        for exchange in responded:
+            self._record(exchange)
         return False
 
     def _is_same_copy(self, full: Exchange, short: Exchange) -> bool:
-        """Whether both answers are about an object, and about the same, and both have a vote."""
+        """Returns whether both responses describe the same existing object and come from in-sync replicas."""
         one, other = full.head, short.head
         if one is None or other is None or one.status >= HTTPStatus.BAD_REQUEST or other.status != HTTPStatus.OK:
             return False
-        self._voters.record(full.node, one.headers)
-        self._voters.record(short.node, other.headers)
-        is_same = all(one.headers.get(name) == other.headers.get(name) for name in _DATES)
-        return is_same and len(self._voters.seats) == 2
+        self._in_sync.record(full.node, one.headers)
+        self._in_sync.record(short.node, other.headers)
+        is_same = all(one.headers.get(name) == other.headers.get(name) for name in _TIMESTAMPS)
+        return is_same and len(self._in_sync.seats) == 2
 
-    def _listen(self) -> tuple[int, ...]:
-        """Until a majority has the same, or nobody is left to say more: then nobody."""
+    def _collect_responses(self) -> tuple[int, ...]:
+        """Collects responses until the version is decided. Returns the members that have it, or () if none is left to
+        query."""
         while True:
             for exchange in self._calls.wait():
-                self._take(exchange)
-            if self._agreement.is_quorate and (holders := self._agreement.holders()):
+                self._record(exchange)
+            if self._quorum.is_quorate and (holders := self._quorum.holders()):
                 return holders
             if not self._calls.active and not self._calls.ask_next(self._calls.how_new):
                 return ()
 
-    def _will_do(self, holders: tuple[int, ...]) -> bool:
-        """Whether what these have may be answered."""
-        agreement = self._agreement
-        if agreement.is_majority(holders) or self._levellings >= _LEVELLINGS or agreement.spread() is None:
+    def _is_acceptable(self, holders: tuple[int, ...]) -> bool:
+        """Returns whether the version on these members may be returned without further repair."""
+        quorum = self._quorum
+        if quorum.is_majority(holders) or self._repair_count >= _REPAIRS_MAX or quorum.spread() is None:
             return True
-        return self._failures > 0 and not may_be_under_way(agreement.copy_of(holders[0]).touched, self._clock)
+        return self._failures > 0 and not may_be_under_way(quorum.copy_of(holders[0]).touched, self._clock)
 
-    def _make_all_level(self) -> None:
+    def _repair_all(self) -> None:
         for _ in self._calls.nodes:
             while self._calls.active:
                 for exchange in self._calls.wait():
-                    self._take(exchange)
-            if self._failures or not self._make_level():
+                    self._record(exchange)
+            if self._failures or not self._repair():
                 break
 
-    def _take(self, exchange: Exchange) -> None:
+    def _record(self, exchange: Exchange) -> None:
         calls, node = self._calls, exchange.node
         primary = node.index or 0
         if calls.is_unknown(exchange):
-            calls.ask(node, calls.how_new)  # Now by HEAD.
+            calls.ask(node, calls.how_new)  # This time as a HEAD.
             return
         if not calls.is_answered(exchange):
             self._lose(primary)
@@ -161,17 +166,17 @@ class AgreedRead:
         head = exchange.head
         assert head is not None
         times = Times.of(is_success(head.status) or head.status in _WITH_COPY, head.headers)
-        self._voters.record(node, head.headers)
-        self._agreement.record(primary, times, self._voters.indexes)
+        self._in_sync.record(node, head.headers)
+        self._quorum.record(primary, times, self._in_sync.indexes)
         if exchange.request is calls.request:
             self._drop_full()
             self._full = exchange
         else:
-            self._drop_full_of(primary)  # It may be of another copy than the one that counts now.
+            self._drop_full_of(primary)  # The full response may be of an older version than the one just reported.
             calls.let_go(exchange)
 
-    def _answer(self, holders: tuple[int, ...]) -> bool:
-        """Whether the client can be answered; else one of the holders is asked for it."""
+    def _respond(self, holders: tuple[int, ...]) -> bool:
+        """Returns True if the client's response is at hand. Otherwise sends the request to one of `holders`."""
         full = self._full
         if full is None or (full.node.index or 0) not in holders:
             self._drop_full()
@@ -189,18 +194,18 @@ class AgreedRead:
             self.winner = full
         return True
 
-    def _make_level(self) -> bool:
-        """Have the newest copy brought to those who lack it; False when nobody does."""
-        spread = self._agreement.spread()
-        if spread is None:
+    def _repair(self) -> bool:
+        """Has the newest version pushed to the replicas that lack it. Returns False if none does."""
+        push = self._quorum.spread()
+        if push is None:
             return False
         calls = self._calls
-        level = calls.spread(spread.holder, spread.lacking)
-        self._levellings += bool(level)
-        self._failures += not level
-        for primary in spread.lacking:
-            if primary in level and self._levellings > _LEVELLINGS:
-                self._agreement.brought(spread.holder, primary)
+        repaired = calls.spread(push.holder, push.lacking)
+        self._repair_count += bool(repaired)
+        self._failures += not repaired
+        for primary in push.lacking:
+            if primary in repaired and self._repair_count > _REPAIRS_MAX:
+                self._quorum.brought(push.holder, primary)
             else:
                 self._lose(primary)
                 calls.ask(calls.nodes[primary], calls.how_new)
@@ -208,8 +213,8 @@ class AgreedRead:
         return True
 
     def _lose(self, primary: int) -> None:
-        self._agreement.lose(primary)
-        self._voters.lose(self._calls.nodes[primary])
+        self._quorum.lose(primary)
+        self._in_sync.lose(self._calls.nodes[primary])
 
     def _drop_full_of(self, primary: int) -> None:
         if self._full is not None and self._full.node.index == primary:

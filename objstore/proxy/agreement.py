@@ -1,24 +1,25 @@
-"""Agreement: what a majority of an object's primaries has, so that no read misses an acknowledged write. Pure.
+"""The version of an object that a quorum read returns, so that no read misses an acknowledged write. Pure.
 
-A write is acknowledged when a majority of the primaries has it. So of any majority that is asked somebody has it, or
-what came after it. The answer to a read must, besides, be on a majority itself: else the next read, which may ask
-others, could find what was there before. So:
+A write is acknowledged when a majority of the primaries has it, so every majority includes a replica with that write or
+a later one. The version that a read returns must itself be on a majority. Otherwise the next read, which may query
+other replicas, could return an older version. The cases are:
 
-    two of three have the same            that is it
-    one has something newer               the others are asked, too. When all have answered, the newest that a majority
-                                          has or has gone beyond is it: what is newer still was never acknowledged
-    all three have something else         the newest is brought to the others; where that fails, as above, unless
-                                          its body lies below a POST that would be answered on an older one
-    nobody else can be asked              whoever has the newest brings it to the others; then a majority has it
+    two of three replicas agree        That version is returned.
+    one replica has a newer version    The others are queried too. When all have responded, the read returns the
+                                       newest version that a majority has reached; newer ones were never acknowledged.
+    all three differ                   The newest version is pushed to the others. If that fails, the previous case
+                                       applies, unless it would return a later POST on an older body than the newest.
+    no other replica can be queried    The replica with the newest version pushes it to the others (read repair).
 
-An object has two dates, that of its body and that of its last POST, and of each the majority decides. Who knows nothing
-of a name has no vote against who has it. Handoffs have none at all.
+An object has two timestamps, that of its body and that of its last POST, and the majority decides each of them. A
+replica that has no record of the name does not count against one that has. Handoffs never count.
 
-A primary without a vote may have lost what it acknowledged (voters.py). It is counted as if it had not answered;
-but when all have, whatever is left of the name is known, and the newest of it is brought to everybody.
+A stale primary may have lost what it acknowledged (in_sync_replicas.py), so it is treated as if it had not responded.
+Once all replicas have responded, however, every surviving version is known, and the newest is pushed to all of them.
 
-While a replica moves, majorities are those of seats (seats.py). A copy that is on a majority of only the old placement,
-or only the new one, may have been acknowledged by a proxy with another ring, so it is never passed over.
+While a replica moves, majorities are counted in replica slots (joint_quorum.py). A version that is on a majority of
+only the old placement, or only the new one, may have been acknowledged by a proxy with another ring, so it is never
+passed over.
 """
 
 from __future__ import annotations
@@ -32,73 +33,77 @@ from objstore.wire.times import NOTHING, Times
 
 
 class Spread(NamedTuple):
-    """holder: who has what others lack. lacking: those of them that have answered."""
+    """A repair that is needed: member `holder` has data that the responding members in `lacking` do not have."""
 
     holder: int
     lacking: tuple[int, ...]
 
 
 class Agreement:
-    """Of the members of a partition, by index. Each answer takes the place of the one before it."""
+    """The versions reported by the members of a partition, by index. A member's response replaces its earlier one."""
 
     def __init__(self, count: int, shared: int | None = None) -> None:
-        """count, shared: as for Seats."""
-        self._seats = Seats(count, shared)
-        self._count = self._seats.member_count
-        self.majority = self._seats.majority
+        """Takes `count` and `shared` as ReplicaSlots does."""
+        self._slots = Seats(count, shared)
+        self._count = self._slots.member_count
+        self.majority = self._slots.majority
         self._copies: dict[int, Times] = {}
-        self._voters: set[int] = set()
+        self._in_sync: set[int] = set()
 
     def record(self, primary: int, times: Times, voters: Set[int]) -> None:
-        """voters: who has a vote, after this answer."""
+        """Records a member's version. `voters` are the members that are in sync after this response."""
         self._copies[primary] = times
-        self._voters = self._copies.keys() & voters
+        self._in_sync = self._copies.keys() & voters
 
     def brought(self, holder: int, primary: int) -> None:
-        """A primary has been given all that another one has."""
+        """Records that `primary` has received everything that `holder` has."""
         self._copies[primary] = self._copies[primary].joined(self._copies[holder])
 
     def lose(self, primary: int) -> None:
-        """A primary that has answered does not any more."""
+        """Forgets the response of a primary that has since failed."""
         self._copies.pop(primary, None)
-        self._voters -= self._seats.pair if primary in self._seats.pair else {primary}
+        self._in_sync -= self._slots.pair if primary in self._slots.pair else {primary}
 
     def copy_of(self, primary: int) -> Times:
         return self._copies[primary]
 
     @property
     def is_quorate(self) -> bool:
-        """Whether a majority has answered."""
+        """Whether a majority has responded."""
         return self.is_majority(self._counted())
 
     def is_majority(self, members: Collection[int]) -> bool:
-        return self._seats.is_majority(members, self._voters) if self._seats.pair else len(members) >= self.majority
+        return self._slots.is_majority(members, self._in_sync) if self._slots.pair else len(members) >= self.majority
 
     @property
     def knows_nothing(self) -> bool:
-        """Whether nobody who counts has heard of the name."""
+        """Whether no counted replica has a record of the name."""
         return not any(times.is_known for times in self._counted().values())
 
     def holders(self) -> tuple[int, ...]:
-        """Who has just what the answer is to be; nobody while that cannot be said. Where they are no majority it may
-        be a write that never had one, and that its proxy is about to date again."""
+        """Returns the members that have exactly the version to return, or () while that version is undecided.
+
+        If they are not a majority, the version may be a write that never reached one and that its proxy is about to
+        retry with a new timestamp.
+        """
         known = _known(self._counted())
         if not self.is_majority(known):
             return ()
-        bodies, changes = self._by_seat(known, min)
+        bodies, changes = self._by_slot(known, min)
         last = self.majority - 1
-        if self._seats.pair and not self._is_settled(known, bodies[last], changes[last]):
+        if self._slots.pair and not self._is_decided(known, bodies[last], changes[last]):
             return ()
-        if len(self._voters) < self._count and (bodies[0], changes[0]) != (bodies[last], changes[last]):
-            return ()  # Somebody who was not heard, or has forgotten, may have had the newest, too.
+        if len(self._in_sync) < self._count and (bodies[0], changes[0]) != (bodies[last], changes[last]):
+            return ()  # A replica that is stale or has not responded may have had the newest version too.
         agreed = bodies[last], changes[last]
         holders = tuple(index for index, times in _known(self._copies).items() if (times.data, times.touched) == agreed)
         if not self.is_majority(holders) and any(bodies[last] < each.data < changes[last] for each in known.values()):
-            return ()  # That body's PUT may yet reach a copy that lacks the POST, and then has come before the POST.
+            # The PUT of that body may still reach a replica that lacks the POST, and would then precede the POST.
+            return ()
         return holders
 
     def spread(self) -> Spread | None:
-        """What is to be brought where, so that the answer can be said; None when all who count are level."""
+        """Returns the repair that is needed to decide the read, or None if all counted replicas agree."""
         counted = self._counted()
         known = _known(counted)
         for holder in sorted(known, key=lambda index: (known[index].data, known[index].touched), reverse=True):
@@ -107,12 +112,15 @@ class Agreement:
                 return Spread(holder, tuple(lacking))
         return None
 
-    def _by_seat(
+    def _by_slot(
         self, known: dict[int, Times], choose: Callable[[Iterable[Timestamp]], Timestamp]
     ) -> tuple[list[Timestamp], list[Timestamp]]:
-        """The timestamps of the bodies and of the last changes, one per seat, newest first. choose: picks that of the
-        shared seat from those of its members; one that does not know the name has the oldest possible."""
-        pair = self._seats.pair
+        """Returns the timestamps of the bodies and of the last changes, one per replica slot, newest first.
+
+        choose: Picks the shared slot's timestamp from those of its members. A member without a record of the name has
+        the oldest possible timestamp.
+        """
+        pair = self._slots.pair
         bodies = [times.data for index, times in known.items() if index not in pair]
         changes = [times.touched for index, times in known.items() if index not in pair]
         if not pair.isdisjoint(known):
@@ -121,24 +129,27 @@ class Agreement:
             changes.append(choose(times.touched for times in shared))
         return sorted(bodies, reverse=True), sorted(changes, reverse=True)
 
-    def _is_settled(self, known: dict[int, Times], body: Timestamp, change: Timestamp) -> bool:
-        """Whether nothing newer than this can have been acknowledged by the old placement or the new one."""
-        bodies, changes = self._by_seat(known, max)
-        rank = self.majority - 1 if len(self._voters) == self._count else 0
+    def _is_decided(self, known: dict[int, Times], body: Timestamp, change: Timestamp) -> bool:
+        """Returns whether neither the old placement nor the new one can have acknowledged anything newer."""
+        bodies, changes = self._by_slot(known, max)
+        rank = self.majority - 1 if len(self._in_sync) == self._count else 0
         return (bodies[rank], changes[rank]) == (body, change)
 
     def _counted(self) -> dict[int, Times]:
-        """Those who vote; where they are no majority, all, if everybody has answered."""
-        if len(self._voters) == len(self._copies):
+        """Returns the in-sync replicas, or all replicas if those are no majority and every member has responded."""
+        if len(self._in_sync) == len(self._copies):
             return self._copies
-        if not self.is_majority(self._voters) and len(self._copies) == self._count:
+        if not self.is_majority(self._in_sync) and len(self._copies) == self._count:
             return self._copies
-        return {index: times for index, times in self._copies.items() if index in self._voters}
+        return {index: times for index, times in self._copies.items() if index in self._in_sync}
 
 
 def _known(copies: dict[int, Times]) -> dict[int, Times]:
-    """An object that has expired is answered as if it had been deleted when it was last changed: where another copy
-    says so, it is that object."""
+    """Returns the replicas that have a record of the name.
+
+    A server reports an expired object as deleted at the time of its last change. If another replica reports a live
+    object with that timestamp, both have the same object.
+    """
     known = {index: times for index, times in copies.items() if times.is_known}
     there = {times.touched: times for times in known.values() if times.is_there}
     if len(there) == 0 or all(times.is_there for times in known.values()):

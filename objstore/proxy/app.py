@@ -1,8 +1,8 @@
-"""The proxy server: a WSGI application that finds, asks and decides, and keeps nothing itself.
+"""The proxy server: a stateless WSGI application that locates replicas, queries them and decides the response.
 
-Request → names (routing) → method → authorization → the handler of an account, a container or an object. A handler
-returns a Response; what it raises is answered by the one table of errors, and the last resort is a 500 with a line in
-the log. Filters stand around it; internal clients call it in the same process.
+A request passes through routing, the check of its method and authorization to the handler for an account, a container
+or an object. A handler returns a Response. Its exceptions are mapped to responses in one place, and an unexpected
+exception is logged and becomes a 500. Filters wrap the application, and internal clients call it in the same process.
 """
 
 from __future__ import annotations
@@ -71,9 +71,9 @@ from objstore.wire.times import AVAILABLE, CONSISTENCY
 
 Handler = Callable[[Request, ClientPath], Response]
 _CONSTRAINT = "text/plain"
-_UNPROMISED = "objstore.unpromised"
-"""A set that all requests made for one client's share: the header of an answer that promises nothing, once there is
-one. Absent where everything is strong."""
+_EVENTUAL = "objstore.unpromised"
+"""The environ key of a set that a client's request shares with its subrequests. It receives the X-Objstore-Consistency
+header once a response is only eventually consistent. The key is absent if all policies are strong."""
 
 
 class ProxyApp:
@@ -89,7 +89,7 @@ class ProxyApp:
             self._settings.strict_cors_mode,
         )
         self._discovery = discovery.Discovery(services.settings, services.clock)
-        self._unserved: Unserved | None = None
+        self._missing_filters: Unserved | None = None
         self._collector = Collector(services, self.infos)
         self._collects = False
         accounts = Accounts(services, self.infos)
@@ -121,8 +121,15 @@ class ProxyApp:
             "POST": writes.post,
             "DELETE": writes.delete,
         }
-        # These know the ACL that counts only after asking for the container, so they ask for permission themselves.
-        self._asks_itself = {self._get_container, containers.read, reads.read, writes.put, writes.post, writes.delete}
+        # These handlers need the container's info to know the ACL, so they authorize the request themselves.
+        self._self_authorizing = {
+            self._get_container,
+            containers.read,
+            reads.read,
+            writes.put,
+            writes.post,
+            writes.delete,
+        }
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         environ[INFO] = self.infos
@@ -133,17 +140,17 @@ class ProxyApp:
         return response(environ, start_response)
 
     def stands_behind(self, filters: Iterable[str]) -> None:
-        """Told while a client's pipeline is built: the entry points of all its filters, in order (proxy/unserved)."""
+        """Receives the entry points of all filters of a client pipeline, in order (missing_filters.py)."""
         names = list(filters)
-        self._unserved = Unserved(names)
+        self._missing_filters = Unserved(names)
         self._collects = reads_plainly(names)
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
-        """Told while a client's pipeline is built: those of all its auth filters."""
+        """Receives the access keys of all auth filters while a client pipeline is built."""
         self._reports.users = SeveralAccessKeys(sources)
 
     def at_the_edge(self, pipeline: WSGIApp) -> WSGIApp:
-        """The pipeline around this application, with its services in every environ before the first filter."""
+        """Wraps the pipeline so that the proxy's services are in every environ before the first filter runs."""
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
         collector = self._collector if self._collects else None
         for_accounts = Rules.of(self._cors, {})
@@ -159,17 +166,16 @@ class ProxyApp:
                 if for_accounts.allows(environ["HTTP_ORIGIN"]):
                     environ[SCRIPTS] = for_accounts
                 if environ["REQUEST_METHOD"] != "OPTIONS":
-                    start_response = self._for_scripts(environ, start_response)
+                    start_response = self._with_cors(environ, start_response)
             if not is_strong:
-                start_response = _saying_consistency(environ, start_response)
+                start_response = _with_consistency_header(environ, start_response)
             body: Iterable[bytes] = pipeline(environ, start_response)
             return body
 
         return enter
 
-    def _for_scripts(self, environ: Environ, start_response: StartResponse) -> StartResponse:
-        """A page may read what a filter answers by itself (a refusal, most of the time) as it may what comes from
-        here."""
+    def _with_cors(self, environ: Environ, start_response: StartResponse) -> StartResponse:
+        """Adds CORS headers to responses that filters generate themselves, which are mostly errors."""
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             shown = {name.lower(): value for name, value in headers}
@@ -183,7 +189,7 @@ class ProxyApp:
         return start
 
     def _path_of(self, environ: Environ) -> ClientPath | None:
-        """None for what is no account, container or object."""
+        """Returns the request's path, or None if it does not name an account, a container or an object."""
         try:
             path = client_path_of(environ)
         except InvalidName:
@@ -207,7 +213,7 @@ class ProxyApp:
             return page(HTTPStatus.SERVICE_UNAVAILABLE)
         except Exception:  # The request boundary.
             self._services.logger.exception("method=%s path=%r: unexpected error", request.method, request.path)
-            return page(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; the server's log says more")
+            return page(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error. See the proxy's log for details.")
 
     def _respond(self, request: Request) -> Response:
         environ = request.environ
@@ -222,18 +228,18 @@ class ProxyApp:
         path = route(environ, self._services.cluster.limits)
         if isinstance(path, Refusal):
             if request.method == "OPTIONS" and request.path in SERVER_PATHS:
-                # HAProxy asks this unless it is told a path, and takes a server that refuses out of service.
+                # HAProxy sends this health check unless a path is configured, and disables a server that rejects it.
                 return Response(HTTPStatus.OK, {"content-type": HTML, "allow": METHODS})
             return path.response
-        refused = None if self._unserved is None else self._unserved.refusal(environ)
+        refused = None if self._missing_filters is None else self._missing_filters.refusal(environ)
         if refused is not None:
             return refused
         handlers = self._objects if path.obj else self._containers if path.container else self._accounts
         if request.method == "OPTIONS":
             return self._cors_rules(environ, path).preflight(request, METHODS)
         response = self._handled(request, path, handlers)
-        if _UNPROMISED in environ and not self._is_strong(environ, path):
-            environ[_UNPROMISED].add((title(CONSISTENCY), AVAILABLE))
+        if _EVENTUAL in environ and not self._is_strong(environ, path):
+            environ[_EVENTUAL].add((title(CONSISTENCY), AVAILABLE))
         if "HTTP_ORIGIN" in environ:
             self._cors_rules(environ, path).decorate(environ["HTTP_ORIGIN"], response.headers)
         return response
@@ -246,20 +252,20 @@ class ProxyApp:
         return by_policy.get(info.policy_index, self._settings).is_strong
 
     def _cors_rules(self, environ: Environ, path: ClientPath) -> Rules:
-        """Read after the request is done: what it has changed counts."""
+        """Returns the CORS rules. They are read after the request, so that its own changes apply."""
         if path.account is None or path.container is None:
             return Rules.of(self._cors, {})
         return Rules.of(self._cors, self.infos.container(environ, path.account, path.container).meta)
 
     def _get_container(self, request: Request, path: ClientPath) -> Response:
-        answer = self._reports.answer if self._reports.is_asked(request) else self._read_container
-        return answer(request, path)
+        handler = self._reports.answer if self._reports.is_asked(request) else self._read_container
+        return handler(request, path)
 
     def _handled(self, request: Request, path: ClientPath, handlers: dict[str, Handler]) -> Response:
         handler = handlers.get(request.method)
         if handler is None:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
-        if handler not in self._asks_itself:
+        if handler not in self._self_authorizing:
             denied = denial(request)
             if denied is not None:
                 return denied
@@ -268,10 +274,10 @@ class ProxyApp:
         return handler(request, path)
 
 
-def _saying_consistency(environ: Environ, start_response: StartResponse) -> StartResponse:
-    """Outside of all filters: they make answers of their own from the proxy's, and keep few of its headers."""
+def _with_consistency_header(environ: Environ, start_response: StartResponse) -> StartResponse:
+    """Adds the consistency header outside all filters, which keep few of the proxy's headers in their responses."""
     added: set[tuple[str, str]] = set()
-    environ[_UNPROMISED] = added
+    environ[_EVENTUAL] = added
 
     def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
         return start_response(status, [*headers, *added], *exc_info)
@@ -286,7 +292,7 @@ def _constraint(status: int, reason: str) -> Response:
 def make_services(
     cluster: Cluster, settings: ProxySettings, policy_settings: Mapping[int, ProxySettings], logger: logging.Logger
 ) -> Services:
-    """Services over the ring files beside swift.conf. Raises RingFileError for one that cannot be used."""
+    """Builds the services from the ring files beside swift.conf. Raises RingFileError for an unusable ring."""
     directory = cluster.swift_dir
     rings = Rings(
         ReloadingRing(directory / "account.ring.gz"),
@@ -294,7 +300,7 @@ def make_services(
         {policy.index: ReloadingRing(directory / f"{policy.ring_name}.ring.gz") for policy in cluster.policies},
     )
     for ring in (rings.account, rings.container, *rings.objects.values()):
-        ring.current  # noqa: B018  (read now: a server does not start with a ring it cannot use)
+        ring.current  # noqa: B018  (load it now, so that an unusable ring stops the server from starting)
     finder = LocalObjects.beside(directory, cluster.secrets) if settings.read_local_drives else None
     return Services(
         cluster, settings, policy_settings, rings, ConnectionPool(), SystemClock(), generations.create(), logger, finder
@@ -303,7 +309,10 @@ def make_services(
 
 @reads(ProxySettings)
 def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ProxyApp:
-    """paste.app_factory. Raises ConfigError with every problem of this section and of [proxy-server:policy:N]."""
+    """Creates the application (paste.app_factory).
+
+    Raises ConfigError with every problem in this section and in [proxy-server:policy:N].
+    """
     settings = settings_for(ProxySettings, global_conf, local_conf)
     cluster = load_cluster(swift_dir_of(global_conf))
     settings = settings.of_cluster(cluster.is_strong)
@@ -314,7 +323,7 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ProxyApp:
 
 
 def _policy_settings(file: str, settings: ProxySettings, cluster: Cluster) -> dict[int, ProxySettings]:
-    """Settings of the policies that have a section [proxy-server:policy:N] in the proxy's file."""
+    """Returns the settings of the policies that have a [proxy-server:policy:N] section in the proxy's file."""
     found: dict[int, ProxySettings] = {}
     problems = []
     sections = read_ini(Path(file)).sections if file else {}

@@ -1,8 +1,8 @@
-"""Bodies of several objects that arrive one after the other in one answer, and are passed on without being held.
+"""Streams the bodies of several objects that arrive back to back in one response, without buffering them.
 
-Each is used in its turn, when the client has had what comes before it; what is not used yet waits in the connection.
-Where the answer breaks off, the body that was under way says how much of it was right, and those after it have nothing:
-whoever uses them goes on by a GET (http.body.BodyInterrupted).
+The bodies are consumed in order, and those not yet consumed wait in the connection. If the response breaks off, the
+current body reports how many bytes it delivered and the later ones report none. The consumer then continues with a GET
+(http.body.BodyInterrupted).
 """
 
 from __future__ import annotations
@@ -19,7 +19,11 @@ _CHUNK_BYTES = 65536
 
 
 class Arrivals:
-    """An answer whose head is read. sizes: of the bodies in it, in bytes. stall_s: how long a node may send nothing."""
+    """A response whose head has been read.
+
+    sizes: The sizes of its bodies, in bytes.
+    stall_s: How long the server may send nothing.
+    """
 
     def __init__(self, exchange: Exchange, sizes: list[int], stall_s: float, faults: FaultLog) -> None:
         self._exchange = exchange
@@ -31,23 +35,24 @@ class Arrivals:
         self._release_at_end()
 
     def transfer(self, sink: CountingSink, size: int) -> None:
-        """The next size bytes. Raises PeerError, and what the sink raises."""
+        """Transfers the next `size` bytes. Raises PeerError, and any error of the sink."""
         self._exchange.connection.transfer(sink, size, self._stall_s)
-        self._took(size)
+        self._advance(size)
 
     def read_some(self, most: int) -> bytes:
         """Raises PeerError."""
         data = self._exchange.connection.read_some(min(most, _CHUNK_BYTES), self._stall_s)
-        self._took(len(data))
+        self._advance(len(data))
         return data
 
     @property
     def is_over(self) -> bool:
-        """Whether nothing more can be had of it."""
+        """Whether no more bytes can be read."""
         return self._exchange.failure is not None or not self._left_bytes
 
     def broke(self, error: PeerError) -> None:
-        """The node answers for it, unless it was kept waiting so long that it may have given us up."""
+        """Records a failure. The server is not blamed if the proxy kept it waiting so long that it may have timed
+        out."""
         waited_s = green.monotonic() - self._received_s
         self._exchange.fail(error)
         if waited_s <= 2 * self._stall_s:
@@ -58,7 +63,7 @@ class Arrivals:
             self._left_bytes = 0
             self._exchange.connection.close()
 
-    def _took(self, size: int) -> None:
+    def _advance(self, size: int) -> None:
         self._left_bytes -= size
         self._received_s = green.monotonic()
         self._release_at_end()
@@ -69,21 +74,21 @@ class Arrivals:
 
 
 class ArrivingBody:
-    """A TransferBody of `size` bytes. Closing one that was not used gives up those after it, too."""
+    """A TransferBody of `size` bytes. Closing it unread also abandons the bodies that follow it."""
 
-    __slots__ = ("_arrivals", "_missing")
+    __slots__ = ("_stream", "_missing")
 
     def __init__(self, arrivals: Arrivals, size: int) -> None:
-        self._arrivals = arrivals
+        self._stream = arrivals
         self._missing = size
 
     def transfer(self, sink: Sink) -> None:
         counted = CountingSink(sink)
         self._require()
         try:
-            self._arrivals.transfer(counted, self._missing)
+            self._stream.transfer(counted, self._missing)
         except PeerError as error:
-            self._arrivals.broke(error)
+            self._stream.broke(error)
             raise BodyInterrupted(counted.count) from None
         self._missing = 0
 
@@ -92,19 +97,19 @@ class ArrivingBody:
         self._require()
         while self._missing:
             try:
-                piece = self._arrivals.read_some(self._missing)
+                piece = self._stream.read_some(self._missing)
                 if not piece:
-                    raise PeerBroken("the answer ends early")
+                    raise PeerBroken("the response ended early")
             except PeerError as error:
-                self._arrivals.broke(error)
+                self._stream.broke(error)
                 raise BodyInterrupted(size - self._missing) from None
             self._missing -= len(piece)
             yield piece
 
     def close(self) -> None:
         if self._missing:
-            self._arrivals.give_up()
+            self._stream.give_up()
 
     def _require(self) -> None:
-        if self._missing and self._arrivals.is_over:
+        if self._missing and self._stream.is_over:
             raise BodyInterrupted(0)

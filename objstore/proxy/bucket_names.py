@@ -1,9 +1,10 @@
-"""Names of S3's buckets, each of which one account of the cluster has: rows of system containers, `<bucket>/<account>`.
+"""The registry of S3 bucket names, which assigns each name to one account of the cluster.
 
-No lock and no leader. To claim a name is to write one's row to most replicas, and then to read from most of them that
-one is alone: of two who do this at the same time, at least the later one sees the other, so that never both go on. Who
-sees others gives way, but for the oldest claim, which waits until they have. A claim that is found when one looks
-first, and whose container is there or can still come, ends the attempt.
+A claim is a row `<bucket>/<account>` in a system container; there is no lock and no leader. A proxy claims a name by
+writing its row to a majority of the replicas and then reading from a majority that there is no other claim. Of two
+concurrent claimants at least the later one sees the other, so they never both succeed. A claimant that sees other
+claims withdraws, except that the oldest claim waits for the others to withdraw. An attempt ends at once if the first
+read finds a claim whose container exists or may still be created.
 """
 
 from __future__ import annotations
@@ -30,25 +31,25 @@ ROW_TYPE = "application/x-bucket-name"
 _KNOWN_S = 5.0
 _UNKNOWN_S = 1.0
 _KNOWN_MAX = 10_000
-_MAKING_S = 60.0
-"""So long a claim counts whose container is not there yet."""
+_CREATION_S = 60.0
+"""How long a claim is valid while its container does not exist yet."""
 _TRIES, _PAUSE_S = 40, 0.05
 
 
 class _TooFew(DomainError):
-    """Less than half of a container's replicas answer."""
+    """Too few replicas of a registry container have responded."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class _Claim:
-    """at: as listings write it."""
+    """A claim on a name. `at` is its time in the format of listings."""
 
     at: str
     account: str
 
 
 class _Known(NamedTuple):
-    """stamp: of the name's generation, before it was asked for."""
+    """A cached owner. `stamp` is the name's generation from before the lookup."""
 
     owner: str | None
     until_s: float
@@ -59,7 +60,7 @@ _NOTHING = _Known(None, 0.0, -1)
 
 
 class ClaimedNames:
-    """The BucketNames of a worker."""
+    """The worker's implementation of BucketNames."""
 
     def __init__(self, services: Services, infos: Infos) -> None:
         self._services = services
@@ -70,15 +71,15 @@ class ClaimedNames:
 
     def owner(self, environ: Environ, bucket: str) -> str | None:
         known = self._known.get(bucket, _NOTHING)
-        stamp = self._services.generations.stamp(_generation(bucket))
-        is_kept = known.stamp == stamp and self._services.clock.monotonic() < known.until_s
+        generation = self._services.generations.stamp(_generation(bucket))
+        is_kept = known.stamp == generation and self._services.clock.monotonic() < known.until_s
         if is_kept and self._still_holds(environ, bucket, known.owner):
             return known.owner
         try:
-            found = self._standing(environ, bucket, self._claims(bucket, is_majority=False))
+            found = self._valid_claims(environ, bucket, self._claims(bucket, is_majority=False))
         except _TooFew:
             return known.owner
-        return self._remember(bucket, min(found).account if found else None, stamp)
+        return self._remember(bucket, min(found).account if found else None, generation)
 
     def claim(self, environ: Environ, bucket: str, account: str) -> str | None:
         try:
@@ -92,20 +93,23 @@ class ClaimedNames:
         self._changed(bucket)
 
     def _still_holds(self, environ: Environ, bucket: str, owner: str | None) -> bool:
-        """Where consistency is strong another machine's change counts at once: a name is somebody's for as long as the
-        container is there, and that it is nobody's is not kept."""
+        """Returns whether a cached owner is still valid.
+
+        With strong consistency, a change through another node applies at once. An owner is then valid only while its
+        container exists, and the absence of an owner is not cached.
+        """
         if not self._services.settings.is_strong:
             return True
         return owner is not None and self._infos.container(environ, owner, bucket).status != 404
 
     def _changed(self, bucket: str) -> int:
-        """What any worker of this machine knows of the name ends."""
+        """Invalidates the name in all workers of this node, and returns its new generation."""
         self._services.generations.bump(_generation(bucket))
         return self._services.generations.stamp(_generation(bucket))
 
     def _claimed(self, environ: Environ, bucket: str, account: str) -> str | None:
-        """Raises _TooFew."""
-        claims = self._standing(environ, bucket, self._claims(bucket))
+        """Claims the name and returns its owner, or None if the claim could not be stored. Raises _TooFew."""
+        claims = self._valid_claims(environ, bucket, self._claims(bucket))
         others = [claim for claim in claims if claim.account != account]
         if others:
             return min(others).account
@@ -120,7 +124,7 @@ class ClaimedNames:
         own = _Claim(now.isoformat, account)
         for _ in range(_TRIES):
             others = [each for each in self._claims(bucket) if each.account != account]
-            others = self._standing(environ, bucket, others)
+            others = self._valid_claims(environ, bucket, others)
             if not others:
                 return account
             if min(others) < own:
@@ -130,25 +134,25 @@ class ClaimedNames:
         return min(others).account
 
     def _claims(self, bucket: str, *, is_majority: bool = True) -> list[_Claim]:
-        """What any replica knows. Raises _TooFew."""
+        """Returns the claims that any responding replica has. Raises _TooFew."""
         container = _place(bucket)
         ring = self._services.rings.container.current
         partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
         nodes = ring.members(partition)
         path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&prefix={quoted(bucket)}/"
-        answers = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
-        usable = [reply for reply in answers if reply.is_success or reply.status == 404]
-        answered = {reply.node.index or 0 for reply in usable}
-        if not usable or (is_majority and not seats_of(nodes).is_majority(answered)):
-            raise _TooFew(f"{len(usable)} of {len(nodes)} servers know who has the bucket {bucket!r}")
+        responses = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
+        usable = [reply for reply in responses if reply.is_success or reply.status == 404]
+        responded = {reply.node.index or 0 for reply in usable}
+        if not usable or (is_majority and not seats_of(nodes).is_majority(responded)):
+            raise _TooFew(f"{len(usable)} of {len(nodes)} servers responded to the lookup of bucket {bucket!r}")
         rows = {
             row["name"]: row["last_modified"] for reply in usable if reply.is_success for row in json.loads(reply.body)
         }
         return [_Claim(at, name.partition("/")[2]) for name, at in rows.items()]
 
-    def _standing(self, environ: Environ, bucket: str, claims: list[_Claim]) -> list[_Claim]:
-        """Those whose container is there, or can still come."""
-        oldest = Timestamp(self._services.clock.now().ticks - int(_MAKING_S * 100_000)).isoformat
+    def _valid_claims(self, environ: Environ, bucket: str, claims: list[_Claim]) -> list[_Claim]:
+        """Returns the claims whose container exists or may still be created."""
+        oldest = Timestamp(self._services.clock.now().ticks - int(_CREATION_S * 100_000)).isoformat
         return [
             claim
             for claim in claims
@@ -159,19 +163,19 @@ class ClaimedNames:
         removal = Removal(f"{bucket}/{account}", self._services.clock.now())
         self._rows.remove(ACCOUNT, _place(bucket), [removal], by_quorum=True)
 
-    def _remember(self, bucket: str, owner: str | None, stamp: int) -> str | None:
+    def _remember(self, bucket: str, owner: str | None, generation: int) -> str | None:
         if len(self._known) >= _KNOWN_MAX:
             self._known.pop(next(iter(self._known)))
         life_s = _UNKNOWN_S if owner is None else _KNOWN_S
-        self._known[bucket] = _Known(owner, self._services.clock.monotonic() + life_s, stamp)
+        self._known[bucket] = _Known(owner, self._services.clock.monotonic() + life_s, generation)
         return owner
 
 
 def _generation(bucket: str) -> str:
-    """How the name is called in the table of changes (runtime/generations): no account is called so."""
+    """Returns the name's key in the table of generations (runtime/generations.py). No account has such a key."""
     return f"bucket {bucket}"
 
 
 def _place(bucket: str) -> str:
-    """One of sixteen containers: a million names are 60,000 rows in each."""
+    """Returns which of the sixteen registry containers holds the name. A million names make 60,000 rows in each."""
     return f"names-{hashlib.md5(bucket.encode(), usedforsecurity=False).hexdigest()[0]}"

@@ -1,10 +1,10 @@
-"""Collector: many small objects with a request per device instead of one per object (wire/collect).
+"""Fetches many small objects with one request per drive instead of one per object (wire/collect.py).
 
-It does nothing that a GET of each would not do: every object is routed and authorized by itself, is asked of a primary
-in the order of its policy, and counts only if it is exactly what it is known to be. Whatever cannot be had at once (a
-server that is silent, fails, has something else, or does not know the request) is left to that GET, which asks the
-other replicas. A server that does not know COLLECT, as Swift's, is not asked again for a while. Few bytes are read at
-once; more of them are handed over while they arrive (proxy/arriving).
+The result equals that of a GET of each object. Every object is routed and authorized separately, is requested from a
+primary in its policy's order, and is used only if it is exactly the expected object. If a server is unresponsive,
+fails, has a different object or does not support the request, the caller falls back to a GET, which tries the other
+replicas. A server that does not support COLLECT, such as Swift's, is not sent it again for a while. Small responses are
+read whole, and larger ones are streamed (streamed_bodies.py).
 """
 
 from __future__ import annotations
@@ -35,25 +35,27 @@ from objstore.wire.collect import HELD_BYTES, Wanted
 from objstore.wire.request import of_policy
 
 RETRY_S = 600.0
-"""How long a server that does not know COLLECT gets GETs."""
+"""How long a server that does not support COLLECT gets GETs instead."""
 _PLAIN_INSIDE = frozenset({"slo", "dlo", "versioned_writes", "symlink", "proxy_logging"})
-"""Filters behind which an object without a meaning of its own (wire/collect) reads as it is stored."""
-_NOT_UNDERSTOOD = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
+"""The filters that return a plain object (wire/collect.py) exactly as it is stored."""
+_UNSUPPORTED = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
 
 Body = memoryview | ArrivingBody
 Found = list[Body | None]
 
 
 def reads_plainly(filters: Sequence[str]) -> bool:
-    """Whether nothing stands between the filters that join segments and the proxy that may change what is read.
-    filters: entry points, in the order of the pipeline."""
+    """Returns whether no filter between those that join segments and the proxy can change what is read.
+
+    filters: The entry points, in pipeline order.
+    """
     first = next((index for index, name in enumerate(filters) if name in ("slo", "dlo")), len(filters))
     return _PLAIN_INSIDE.issuperset(filters[first:])
 
 
 @dataclass(eq=False, slots=True)
 class _Batch:
-    """What one device is asked for. indexes: where its objects stand among all of them."""
+    """The objects requested from one drive. `indexes` are their positions among all requested objects."""
 
     node: Node
     place: Place
@@ -68,7 +70,7 @@ class _Batch:
 
 
 class Collector:
-    """The SmallObjectService of a worker."""
+    """The worker's implementation of SmallObjectService."""
 
     most = wire.OBJECTS_AT_MOST
     most_bytes = wire.OBJECT_BYTES
@@ -87,7 +89,7 @@ class Collector:
         trace = [("Host", environ.get("HTTP_HOST", "localhost")), *trace_headers(environ)]
         batches: dict[Exchange, _Batch] = {}
         try:
-            for batch in self._dealt(environ, objects, source):
+            for batch in self._batches(environ, objects, source):
                 batches[self._services.caller.start(batch.node, batch.request(trace))] = batch
             self._gather(batches, found, holds)
         except BaseException:
@@ -100,16 +102,16 @@ class Collector:
                 exchange.discard()
         return found
 
-    def _dealt(self, environ: Environ, objects: Sequence[SmallObject], source: str) -> list[_Batch]:
-        """Few batches of about the same size, each of objects that one device has."""
+    def _batches(self, environ: Environ, objects: Sequence[SmallObject], source: str) -> list[_Batch]:
+        """Groups the objects by drive into a few batches of similar size."""
         batches: dict[tuple[object, ...], _Batch] = {}
         template = child_environ(environ, "GET", "/", source=source)
         for index, each in enumerate(objects):
-            placed = self._placed({**template, "PATH_INFO": each.path}, each)
+            placed = self._locate({**template, "PATH_INFO": each.path}, each)
             if placed is None:
                 continue
             place, policy_index, wanted = placed
-            nodes = [node for node in place.order.nearest(place.ring, place.partition) if self._is_asked(node)]
+            nodes = [node for node in place.order.nearest(place.ring, place.partition) if self._supports_collect(node)]
             known = [batch for node in nodes if (batch := batches.get((policy_index, *_key(node)))) is not None]
             if known:
                 batch = min(known, key=lambda batch: len(batch.wanted))
@@ -121,8 +123,8 @@ class Collector:
             batch.indexes.append(index)
         return list(batches.values())
 
-    def _placed(self, environ: Environ, known: SmallObject) -> tuple[Place, int, Wanted] | None:
-        """Where an object lives, if whoever makes the request may read it."""
+    def _locate(self, environ: Environ, known: SmallObject) -> tuple[Place, int, Wanted] | None:
+        """Returns the location of an object, or None if the caller may not read it."""
         try:
             environ[RAW_TARGET] = quoted(text_of(known.path))
             path = route(environ, self._services.cluster.limits)
@@ -140,35 +142,36 @@ class Collector:
         name = f"/{path.account}/{path.container}/{path.obj}"
         return place, index, Wanted(str(place.partition), name, known.etag, known.size)
 
-    def _is_asked(self, node: Node) -> bool:
+    def _supports_collect(self, node: Node) -> bool:
         until_s = self._refused_until.get(node.address)
         return until_s is None or until_s <= self._services.clock.monotonic()
 
     def _gather(self, batches: dict[Exchange, _Batch], found: Found, holds: bool) -> None:
-        """Take what comes within the time after which a GET would ask the next replica. holds: whole bodies."""
+        """Collects the responses that arrive before a GET would try the next replica. With `holds`, buffers the
+        bodies."""
         waiting = list(batches)
-        deadline_s = green.monotonic() + max((self._patience_s(batch.place) for batch in batches.values()), default=0.0)
+        deadline_s = green.monotonic() + max((self._timeout_s(batch.place) for batch in batches.values()), default=0.0)
         while waiting:
-            settled = wait_for_some(waiting, deadline_s)
-            if not settled:
+            completed = wait_for_some(waiting, deadline_s)
+            if not completed:
                 for exchange in waiting:
                     self._services.faults.silent(exchange.node)
                 return
-            for exchange in settled:
+            for exchange in completed:
                 waiting.remove(exchange)
                 batch = batches[exchange]
-                bodies = self._taken(exchange, batch, holds)
+                bodies = self._bodies_of(exchange, batch, holds)
                 del batches[exchange]
                 for index, body in zip(batch.indexes, bodies, strict=False):
                     found[index] = body
 
     @staticmethod
-    def _patience_s(place: Place) -> float:
+    def _timeout_s(place: Place) -> float:
         settings = place.settings
         return settings.concurrency_timeout if settings.concurrent_gets else settings.node_timeout
 
-    def _taken(self, exchange: Exchange, batch: _Batch, holds: bool) -> Sequence[Body | None]:
-        """The bodies of an answer; none when there is none, or no good one, and the node is held to account."""
+    def _bodies_of(self, exchange: Exchange, batch: _Batch, holds: bool) -> Sequence[Body | None]:
+        """Returns the bodies of a response. After a failure, returns none and counts the failure against the server."""
         try:
             head = exchange.head
             if head is None:
@@ -181,17 +184,17 @@ class Collector:
             self._services.faults.failed(exchange.node, error)
             return ()
         exchange.discard()
-        if head.status in _NOT_UNDERSTOOD:
+        if head.status in _UNSUPPORTED:
             self._refused_until[exchange.node.address] = self._services.clock.monotonic() + RETRY_S
         elif head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._services.faults.refused(exchange.node, head.status)
         return ()
 
     def _bodies(self, exchange: Exchange, head: ResponseHead, batch: _Batch, holds: bool) -> Sequence[Body | None]:
-        """Raises PeerError, also for what no honest server answers."""
+        """Returns the bodies of a 200 response. Raises PeerError, also for a malformed response."""
         length, wanted = head.length, batch.wanted
         if length is None:
-            raise BadResponse(f"{wire.METHOD} was answered without a length")
+            raise BadResponse(f"the response to {wire.METHOD} has no Content-Length")
         try:
             are_here = wire.are_here(head.headers.get(wire.HERE, ""), length, wanted)
         except ValueError as error:

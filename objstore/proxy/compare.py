@@ -1,17 +1,17 @@
-"""Comparison: a write that is stored only while its condition holds, whoever else writes at the same time.
+"""Conditional writes: a write is stored only if its condition holds, even with concurrent writers.
 
-    look      how is the object? As a majority of its primaries has it; the client's condition is about that
-    promise   a majority of the primaries promises to let nothing come before this write (promises.py), unless the
-              object has changed since, or another write was promised that first: then all begins again
-    write     each of them stores it only while its promise holds
+    read      The proxy reads the object from a majority of its primaries and evaluates the client's condition.
+    promise   A majority promises to accept no write before this one (promises.py). If the object has changed
+              since the read, or another write holds the promise, the proxy starts again.
+    write     Each primary stores the write only while its promise holds.
 
-So of several who name the same state one is stored, and the others find what it has left: two majorities share a
-server, and that one has promised to one of them. Who is gone before it writes delays others until its promises are
-over. A write without an answer is settled by the next who compares: a PUT or DELETE is dated after it, which rules it
-out; before a POST, and before a refusal, it is made to show or never to (settlement.py).
+Of several writers that expect the same state, one succeeds and the others see its result, because two majorities share
+a server and that server has promised to only one of them. A proxy that fails before it writes delays the others until
+its promises expire. The next conditional write resolves a write that is in doubt. A PUT or DELETE takes a later
+timestamp, which supersedes it. Before a POST, and before a 412, it is committed or aborted (in_doubt_writes.py).
 
-Where a server knows no promises (Swift's, and older ones of ours) the write follows right after the look; and
-`If-None-Match: *` goes with it, which each server judges by what it has.
+If a server does not support promises (Swift, and earlier releases), the write directly follows the read. It then
+carries the client's `If-None-Match: *`, which each server evaluates against its own copy.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ from objstore.wire.promise import Order
 from objstore.wire.times import NOTHING, Times
 
 PATIENCE_S = 20.0
-"""How long others may come first: longer than what is left of one who is gone."""
+"""How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
 TURNS = 5
-"""How often a write is tried that comes too late each time."""
+"""How often a write is attempted if it arrives too late for its promises each time."""
 _PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
@@ -53,13 +53,14 @@ def is_conditional(request: Request) -> bool:
 
 
 def may_be_stored(write: Write) -> bool:
-    """Of a promised write that came too late for most: whether a primary has it, or has not said that it has not."""
+    """Returns whether a primary has, or may have, a promised write that arrived too late on most of them."""
     is_open = any(node.index is not None for node in write.replicas.unanswered | write.replicas.erred)
     return is_open or any(is_success(reply.status) for reply in write.replies)
 
 
 class Turn(NamedTuple):
-    """When a write may come. may_only_create: each of the servers judges that."""
+    """The timestamp and order of one attempt to write. With may_only_create, each server checks that the name is
+    free."""
 
     stamp: Timestamp
     order: Order = Order.BY_DATE
@@ -67,7 +68,7 @@ class Turn(NamedTuple):
 
     @property
     def headers(self) -> Headers:
-        """What the write has to have besides its own."""
+        """The headers that the attempt adds to the write."""
         return [("If-None-Match", "*")] if self.may_only_create else self.order.headers
 
     @property
@@ -76,42 +77,43 @@ class Turn(NamedTuple):
 
 
 class Comparison:
-    """Of one request."""
+    """The conditional write of one request."""
 
     def __init__(
         self, services: Services, place: Place, request: Request, headers: Headers, *, use_replication: bool
     ) -> None:
-        """headers: of the write, without conditions."""
+        """Takes the headers of the write without its conditions."""
         self._services = services
         self._place = place
         self._request = request
         conditions = [(title(name), value) for name in OF_WRITES if (value := request.header(name)) is not None]
-        self._asked = [*headers, *conditions]
+        self._read_headers = [*headers, *conditions]
         self._use_replication = use_replication
         self._promises = Promises(services, place, headers, use_replication=use_replication)
-        self._settlement = Settlement(services, place, headers, use_replication=use_replication)
+        self._resolver = Settlement(services, place, headers, use_replication=use_replication)
         self._seen = NOTHING
-        self._looks = 0
-        self._has_looked = False
+        self._read_count = 0
+        self._has_read = False
 
     def look(self) -> Response | None:
-        """What the client hears when its condition does not hold, or nobody can say."""
-        refusal = self._judge()
+        """Evaluates the condition. Returns the error response if it fails or cannot be evaluated, and None
+        otherwise."""
+        refusal = self._evaluate()
         if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             return refusal
-        settled = self._settlement.run()
-        if settled is None:
+        resolved = self._resolver.run()
+        if resolved is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return refusal if self._seen.covers(settled) else self._judge()
+        return refusal if self._seen.covers(resolved) else self._evaluate()
 
-    def _judge(self) -> Response | None:
-        self._looks += 1
+    def _evaluate(self) -> Response | None:
+        self._read_count += 1
         read = self._services.read_object(
             self._place,
-            BackendRequest("HEAD", self._place.path, self._asked),
+            BackendRequest("HEAD", self._place.path, self._read_headers),
             is_agreed=True,
-            # Who is refused though nothing has changed has met what a minority has.
-            is_thorough=self._looks > 2,
+            # If promises are refused although nothing has changed, a minority has a newer version.
+            is_thorough=self._read_count > 2,
             use_replication=self._use_replication,
         )
         if read.winner is not None:
@@ -127,20 +129,21 @@ class Comparison:
                 return failure(HTTPStatus.PRECONDITION_FAILED)
         else:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        ask: BeforeCommit | None = self._request.environ.get(CONDITION)
-        refusal = None if ask is None else ask()
-        self._has_looked = refusal is None
+        check: BeforeCommit | None = self._request.environ.get(CONDITION)
+        refusal = None if check is None else check()
+        self._has_read = refusal is None
         return refusal
 
     def admit(self, fixed: Timestamp | None) -> Turn | Response:
-        """The turn of the write; or why it has none. fixed: the date that it has already."""
+        """Obtains the promises and returns the attempt, or an error response. fixed is a timestamp already chosen."""
         give_up_s = green.monotonic() + PATIENCE_S
         for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
-            # Nothing is promised if the object has changed since. A long body is another matter: it may have expired.
-            refusal = None if self._has_looked and fixed is None else self.look()
+            # The last read can be reused, because servers promise nothing if the object has changed since. After a long
+            # upload, however, the object may have expired.
+            refusal = None if self._has_read and fixed is None else self.look()
             if refusal is not None:
                 return refusal
-            self._has_looked = False
+            self._has_read = False
             if fixed is not None and fixed <= self._seen.touched:
                 return failure(HTTPStatus.CONFLICT)
             stamp = fixed or after(max(self._seen.touched, self._promises.unsettled), self._services.clock.now())
@@ -149,8 +152,8 @@ class Comparison:
                 if self._rules_out_others(stamp):
                     return Turn(stamp, Order.PROMISED)
                 self._promises.withdraw(stamp, self._promises.given)
-                is_dated_again = fixed is None and self._request.method != "POST"
-                if not is_dated_again and self._settlement.run() is None:
+                gets_new_timestamp = fixed is None and self._request.method != "POST"
+                if not gets_new_timestamp and self._resolver.run() is None:
                     break
             if outcome is Outcome.UNKNOWN:
                 return Turn(stamp, may_only_create=self._request.header("if-none-match") == "*")
@@ -160,19 +163,19 @@ class Comparison:
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _rules_out_others(self, stamp: Timestamp) -> bool:
-        """Whether no earlier write without an answer can show after this one. A body would show under a POST."""
+        """Returns whether no in-doubt write can become visible after this one. A body would do so under a POST."""
         unsettled = self._promises.unsettled
         return not unsettled.is_set() or (stamp > unsettled and self._request.method != "POST")
 
     def carry_out(self, fixed: Timestamp | None, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
-        """write() in its turn; (its date, what came of it), or why it was not."""
+        """Calls write() under promises. Returns the timestamp and the result, or an error response."""
         for _ in range(TURNS):
-            turn = self.admit(fixed)
-            if isinstance(turn, Response):
-                return turn
-            written = write(turn)
-            if not turn.is_promised or written.status not in TOO_LATE:
-                return turn.stamp, written
+            attempt = self.admit(fixed)
+            if isinstance(attempt, Response):
+                return attempt
+            written = write(attempt)
+            if not attempt.is_promised or written.status not in TOO_LATE:
+                return attempt.stamp, written
             if may_be_stored(written):
-                break  # Nobody can say whether it will be seen; another look might refuse it for what it has left.
+                break  # The write is in doubt, and another read could fail the condition because of this very write.
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -1,4 +1,4 @@
-"""ContainerWrites: a change of a container, sent to all its servers. What proxies keep of it ends with that."""
+"""Sends a change of a container to all its replicas, and invalidates the container's cached info."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from objstore.wire.update_targets import ACCOUNT, targets_of
 
 
 class ContainerWrites:
-    """One per worker."""
+    """The writer of container changes. There is one instance per worker."""
 
     def __init__(self, services: Services, infos: Infos) -> None:
         self._services = services
         self._infos = infos
 
     def date(self, request: Request, account: str, container: str) -> Date | None:
-        """Of the change that a request asks for; None where it could not be acknowledged. Raises BadRequest."""
+        """Returns the timestamp for the request's change, or None if no majority responds. Raises BadRequest."""
         return date_of(self._services, request, self._services.container_place(account, container))
 
     def send(
@@ -41,17 +41,20 @@ class ContainerWrites:
         headers: Headers,
         date: Date | None = None,
     ) -> Write:
-        """On behalf of a request. It counts for everybody when this returns. date: none for a note of our own."""
+        """Sends a change on behalf of a request. Every proxy sees the change when this returns.
+
+        date: The timestamp of the change; None for the proxy's own bookkeeping.
+        """
         services, environ = self._services, request.environ
         place = services.container_place(account, container)
         replicated = uses_replication(environ)
         owner = services.account_place(account)
-        tells_account = method != "POST"
+        updates_account = method != "POST"
         date = date or Date(services.clock.now())
         own = [*headers, *([FINAL] if date.is_final else []), *services.holder_headers, *trace_headers(environ)]
 
-        def write(stamp: Timestamp) -> Write:
-            common = [("Host", "localhost"), ("X-Timestamp", stamp.internal), *own, ("Content-Length", "0")]
+        def write(timestamp: Timestamp) -> Write:
+            common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal), *own, ("Content-Length", "0")]
 
             def telling(servers: Servers) -> list[BackendRequest]:
                 update_headers = [
@@ -60,26 +63,29 @@ class ContainerWrites:
                 ]
                 return [BackendRequest(method, place.path, [*common, *each]) for each in update_headers]
 
-            plan = telling if tells_account else same_for_all(BackendRequest(method, place.path, common))
+            plan = telling if updates_account else same_for_all(BackendRequest(method, place.path, common))
             return services.write(place, plan, use_replication=replicated)
 
         with ExitStack() as changing:
             changing.enter_context(self._infos.changing(account, container))
-            if tells_account and services.settings.max_containers_per_account:
-                # Its count of containers matters only where there is a limit to it.
+            if updates_account and services.settings.max_containers_per_account:
+                # The account's container count matters only if it is limited.
                 changing.enter_context(self._infos.changing(account))
             written = date.written(request, services.clock, write)
         self._infos.await_leases(written)
         return written
 
     def is_listed(self, request: Request, account: str, container: str, write: Write) -> bool:
-        """Whether every later listing of the account has a PUT with a final date. As a rule its servers see to that."""
+        """Returns whether every later listing of the account includes a PUT that has a final timestamp.
+
+        The container servers usually ensure this. Otherwise the proxy sends the row itself.
+        """
         taken = takers(ACCOUNT, write.replicas.requests, write.replies)
         is_taken = is_majority(self._services, self._services.account_place(account), taken)
         return is_taken or self.bring_row(request, account, container)
 
     def bring_row(self, request: Request, account: str, container: str) -> bool:
-        """Tell the account how the container is now; whether a majority of its servers has heard."""
+        """Sends the container's current state to its account. Returns whether a majority of replicas has stored it."""
         services, environ = self._services, request.environ
         status, row = self._infos.container_row(environ, account, container)
         if row is None:

@@ -54,31 +54,31 @@ class Containers:
         self._deletions = deletions
 
     def read(self, request: Request, path: ClientPath) -> Response:
-        """GET and HEAD: the ACL is read first, then a replica is asked."""
+        """Handles GET and HEAD. The ACL is checked before a replica is queried."""
         account, container = _names(path)
         info = self._infos.container(request.environ, account, container)
         denied = denial(request, info.read_acl, info)
         if denied is not None:
             return denied
         if info.status == HTTPStatus.NOT_FOUND:
-            return self._shown(request, failure(HTTPStatus.NOT_FOUND))
+            return self._for_client(request, failure(HTTPStatus.NOT_FOUND))
         place = self._services.container_place(account, container)
         limit = self._services.cluster.limits.container_listing_limit
         response = listing(self._services, request, place, limit)
         if self._services.settings.is_strong and is_success(response.status) and was_deleted(response.headers):
-            # It is not settled whether it is there.
+            # The container was deleted but still has rows, so its existence is not decided yet.
             info = self._infos.container(request.environ, account, container, fresh=True)
             if not info.exists:
                 is_gone = info.status == HTTPStatus.NOT_FOUND
-                return self._shown(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
+                return self._for_client(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
             response = listing(self._services, request, place, limit)
         # An internal client that names a record type wants the records of this one database.
         if request.method == "GET" and is_sharded(response.headers) and request.header(RECORD_TYPE) is None:
             response = with_sharded_rows(self._services, request, f"{account}/{container}", response)
-        return self._shown(request, response)
+        return self._for_client(request, response)
 
-    def _shown(self, request: Request, response: Response) -> Response:
-        """The answer for the client: with the policy's name, and without what only the owner may see."""
+    def _for_client(self, request: Request, response: Response) -> Response:
+        """Prepares a response for the client: adds the policy's name and hides what only the owner may see."""
         headers = response.headers
         headers.pop("x-put-timestamp", None)
         if (modified := last_modified(headers)) is not None:
@@ -102,7 +102,7 @@ class Containers:
             return refused
         self._replace_s3_acl(environ, account, container)
         headers = self._checked_headers(request)
-        policy = self._wanted_policy(request)
+        policy = self._requested_policy(request)
         try:
             check_name(container, "Container", limits.max_container_name_length)
         except BadRequest as error:
@@ -121,15 +121,17 @@ class Containers:
         write = self._writes.send(request, "PUT", account, container, headers, date)
         if date.is_final and is_success(write.status):
             is_listed = partial(self._writes.is_listed, request, account, container, write)
-            if not (is_listed() or (self._make_account_anew(request, account) and is_listed())):
+            if not (is_listed() or (self._recreate_account(request, account) and is_listed())):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        elif write.status == HTTPStatus.NOT_FOUND and self._make_account_anew(request, account):
+        elif write.status == HTTPStatus.NOT_FOUND and self._recreate_account(request, account):
             write = self._writes.send(request, "PUT", account, container, headers, date)
         return write_answer(write)
 
-    def _make_account_anew(self, request: Request, account: str) -> bool:
-        """It exists, but not on most of its primaries: rings have just changed, and replication has not brought it yet.
-        Made there empty, it is merged with what comes."""
+    def _recreate_account(self, request: Request, account: str) -> bool:
+        """Creates the account again after a ring change, when most of its primaries have not received it yet.
+
+        Replication later merges the real account into the empty one.
+        """
         return self._services.settings.account_autocreate and self._accounts.create(request.environ, account)
 
     def post(self, request: Request, path: ClientPath) -> Response:
@@ -147,8 +149,10 @@ class Containers:
         return self._write(request, account, container, headers)
 
     def _post_strong(self, request: Request, account: str, container: str, headers: Headers) -> Response:
-        """What a server has taken that has missed the DELETE would show when the container is made again: so 404 is the
-        answer only where nobody has."""
+        """Handles a POST under strong consistency. Returns 404 only if no replica can have stored the POST.
+
+        Metadata stored by a replica that missed the DELETE would reappear when the container is created again.
+        """
         if self._infos.container(request.environ, account, container).status == HTTPStatus.NOT_FOUND:
             return failure(HTTPStatus.NOT_FOUND)
         date = self._writes.date(request, account, container)
@@ -156,7 +160,7 @@ class Containers:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if not container_change.keeps_timestamp(request.header):
             headers = [*headers, container_change.posted(date.stamp)]
-        # Without it such a server would take the POST for a later PUT.
+        # Without this header, a replica that missed a DELETE would treat the POST as a later PUT.
         headers = [*headers, container_change.OF_METADATA]
         write = self._writes.send(request, "POST", account, container, headers, date)
         is_open = write.status == HTTPStatus.NOT_FOUND and (write.stored or write.replicas.unanswered)
@@ -175,13 +179,12 @@ class Containers:
         return self._write(request, account, container, headers) if status is None else failure(status)
 
     def _write(self, request: Request, account: str, container: str, headers: Headers) -> Response:
-        """Where consistency is not strong, or the date is dictated."""
+        """Writes a change when consistency is not strong, or when the client supplies the timestamp."""
         date = Date(timestamp_of(request, self._services.clock))
         return write_answer(self._writes.send(request, request.method, account, container, headers, date))
 
     def _headers_refusal(self, request: Request) -> Response | None:
-        """The stored form of the ACLs goes on; a list that cannot be is refused, and so is a metadata name beyond
-        ASCII."""
+        """Normalizes the ACL headers. Returns an error response for an invalid ACL or a non-ASCII metadata name."""
         for name, _ in request.headers("x-container-meta-"):
             if not name.isascii():
                 return page(HTTPStatus.BAD_REQUEST, "Metadata names are ASCII")
@@ -195,8 +198,10 @@ class Containers:
         return None
 
     def _replace_s3_acl(self, environ: Environ, account: str, container: str) -> None:
-        """A container has one ACL: lists that are set take the place of one that was set by S3. What S3 sets says both
-        itself."""
+        """Removes an S3 ACL when the request sets a Swift ACL, because a container has only one.
+
+        Requests from the S3 layer set both headers themselves.
+        """
         if _LIST_KEYS.isdisjoint(environ):
             return
         sysmeta = self._infos.container(environ, account, container).sysmeta
@@ -205,11 +210,11 @@ class Containers:
                 environ.setdefault(environ_key(f"x-container-sysmeta-{name}"), "")
 
     def _checked_headers(self, request: Request) -> Headers:
-        """The headers that the container server is to store. Raises BadRequest."""
+        """Returns the headers that the container server is to store. Raises BadRequest."""
         check_metadata(request.headers(), "container", self._services.cluster.limits)
         return [(title(name), value) for name, value in kept_headers(request.environ, "container")]
 
-    def _wanted_policy(self, request: Request) -> Policy | None:
+    def _requested_policy(self, request: Request) -> Policy | None:
         name = request.header("x-storage-policy")
         if not name:
             return None
@@ -221,7 +226,7 @@ class Containers:
         return policy
 
     def _missing_account(self, environ: Environ, account: str) -> Response | None:
-        """404 where there is none, 503 where nobody can say; None where it is there."""
+        """Returns 404 if the account does not exist, 503 if that is unknown, and None if it exists."""
         if account.startswith(self._services.cluster.limits.auto_create_account_prefix):
             return None
         info = self._infos.account(environ, account)
@@ -231,7 +236,8 @@ class Containers:
         return failure(HTTPStatus.NOT_FOUND if is_known else HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _account_refusal(self, environ: Environ, account: str, container: str) -> Response | None:
-        """Why a container may not be made in this account; makes the account when that is allowed."""
+        """Returns an error response if the account cannot get this container. Creates the account if that is
+        allowed."""
         settings = self._services.settings
         if account.startswith(self._services.cluster.limits.auto_create_account_prefix):
             return None
@@ -246,7 +252,8 @@ class Containers:
             return failure(HTTPStatus.NOT_FOUND)
         if not info.exists:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        most = 0 if bucket_of(container) else settings.max_containers_per_account  # That of parts is not counted.
+        # The hidden container of multipart parts is not counted.
+        most = 0 if bucket_of(container) else settings.max_containers_per_account
         if most and info.container_count >= most and account not in settings.max_containers_whitelist:
             if not self._infos.container(environ, account, container).exists:
                 return plain(HTTPStatus.FORBIDDEN, f"Reached container limit of {most}")

@@ -1,11 +1,11 @@
-"""CORS: which pages of other origins may use a container from a browser. Pure rules over headers.
+"""CORS: the origins whose pages may access a container from a browser. These are pure rules over headers.
 
     X-Container-Meta-Access-Control-Allow-Origin      origins separated by spaces, or *
-    X-Container-Meta-Access-Control-Max-Age           seconds a browser may keep the answer to a preflight
-    X-Container-Meta-Access-Control-Expose-Headers    more headers that scripts may read
+    X-Container-Meta-Access-Control-Max-Age           seconds for which a browser may cache a preflight response
+    X-Container-Meta-Access-Control-Expose-Headers    further headers that scripts may read
 
-The cluster's cors_allow_origin and cors_expose_headers count for every container. Credentials are never allowed: a
-token in a header is all the identity there is. Source: Swift API guide, "CORS"; Fetch standard, section 3.3.
+The cluster's cors_allow_origin and cors_expose_headers apply to every container. Credentials are never allowed, because
+a token in a header is the only form of identity. Source: Swift API guide, "CORS"; Fetch standard, section 3.3.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ _ALWAYS_EXPOSED = (
     "x-trans-id", "x-openstack-request-id",
 )  # fmt: skip
 ADDED = ("access-control-allow-origin", "access-control-expose-headers", "vary")
-"""What decorate() may add or change."""
+"""The headers that decorate() may add or change."""
 _META = ("x-container-meta-", "x-object-meta-")
 _BY_FILTER = "COPY"
-"""Served by a filter above, which adds it to the methods allowed."""
+"""A filter serves this method and adds it to the allowed methods."""
 _OPTIONS_AT_MOST = 1000
 _MAX_AGE_DIGITS = 10
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterRules:
-    """Of the proxy's settings. is_strict: other origins than those named get no Access-Control headers at all."""
+    """The rules from the proxy's settings. If is_strict, unlisted origins get no Access-Control headers at all."""
 
     origins: tuple[str, ...] = ()
     exposed: tuple[str, ...] = ()
@@ -41,7 +41,7 @@ class ClusterRules:
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """What holds for one container (or for an account, which has no rules of its own)."""
+    """The rules of one container, or of an account, which has none of its own."""
 
     origins: frozenset[str]
     exposed: tuple[str, ...]
@@ -50,7 +50,8 @@ class Rules:
 
     @classmethod
     def of(cls, cluster: ClusterRules, metadata: Mapping[str, str]) -> Rules:
-        """metadata: the container's, names lower case without prefix."""
+        """Combines the cluster's rules with a container's metadata, whose names are in lower case and have no
+        prefix."""
         own = metadata.get("access-control-allow-origin", "").replace(",", " ").split()
         exposed = metadata.get("access-control-expose-headers", "").lower().replace(",", " ").split()
         max_age = metadata.get("access-control-max-age", "").strip()
@@ -66,12 +67,12 @@ class Rules:
         return "*" in self.origins or origin in self.origins
 
     def preflight(self, request: Request, methods: str) -> Response:
-        """The answer to OPTIONS. methods: of the Allow header."""
+        """Returns the response to OPTIONS. `methods` is the value of the Allow header."""
         origin, method = request.header("origin"), request.header("access-control-request-method")
         if origin is None:
             return Response(HTTPStatus.OK, {"content-type": HTML, "allow": methods})
         if not self.allows(origin) or method not in (*methods.split(", "), _BY_FILTER):
-            why = "Pages of this origin may not do that here."
+            why = "The CORS rules do not allow this origin or method."
             return page(HTTPStatus.UNAUTHORIZED, why, {"allow": methods})
         headers = {
             "allow": methods,
@@ -90,8 +91,7 @@ class Rules:
         return Response(HTTPStatus.OK, headers)
 
     def decorate(self, origin: str, headers: dict[str, str], exposed: Iterable[str] = ()) -> None:
-        """Add to the headers of an answer what the script of a page needs to read it. exposed: lower-case names of
-        headers that it may see besides."""
+        """Adds the headers that a script needs to read a response. `exposed` names further headers, in lower case."""
         if not self.allows(origin) and self.is_strict:
             return
         if not self.allows(origin) or "*" in self.origins:
@@ -108,13 +108,14 @@ class Rules:
 
 
 def open_to_all(origin: str, headers: dict[str, str]) -> None:
-    """/info is for everybody."""
+    """Allows every origin, as /info does."""
     headers["access-control-allow-origin"] = origin
     headers["access-control-expose-headers"] = "x-trans-id"
 
 
 def _header_names(text: str) -> list[str]:
-    """Names of a list that are tokens: what a browser sends goes back into a header."""
+    """Returns the names in a list that are valid tokens. The others are dropped, since the names are echoed in a
+    header."""
     names = [name.strip() for name in text[: _OPTIONS_AT_MOST * 10].split(",")][:_OPTIONS_AT_MOST]
     return [name for name in names if name and _is_token(name)]
 

@@ -1,11 +1,12 @@
-"""When a change of an account or a container happened.
+"""Chooses the timestamp of a change to an account or a container.
 
-Where consistency is strong the primaries are asked first what the latest thing is that their databases hold. The change
-is dated after that, and so after everything that was acknowledged. What is later still came at the same time, and may
-stand after it: the change is never dated again, and nobody finds it twice. Objects save themselves this round, and pay
-for it with the rules of object_change.py; accounts and containers change seldom.
+With strong consistency, the proxy first queries the primaries for the latest timestamp in their databases, and picks a
+later one. The change is thereby ordered after everything that was acknowledged. Anything later still is concurrent and
+may follow it, so the change is never retried with a new timestamp and no reader sees it twice. Accounts and containers
+change rarely. Objects skip this round trip, and need the rules of proxy/handlers/object_change.py instead.
 
-Elsewhere, and where a server does not say, the clock dates it, again as long as it meets something later.
+Otherwise, or if a server does not report its latest timestamp, the proxy uses its clock and retries for as long as the
+change meets a later timestamp.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ from objstore.wire.times import LATEST, TIMES, timestamp_in
 
 
 class Date(NamedTuple):
-    """is_final: after all that was acknowledged. A change with such a date may be sent as often as need be."""
+    """The timestamp of a change. If is_final, it follows all acknowledged changes, and the change can be resent
+    freely."""
 
     stamp: Timestamp
     is_final: bool = False
@@ -39,44 +41,46 @@ class Date(NamedTuple):
 
 
 def date_of(services: Services, request: Request, place: Place) -> Date | None:
-    """Of a client's change; None where no majority answers, and it could not be acknowledged. Raises BadRequest."""
+    """Returns the timestamp for a client's change, or None if no majority responds. Raises BadRequest."""
     if request.header("x-timestamp") is not None or not services.settings.is_strong:
         return Date(timestamp_of(request, services.clock))
-    question = BackendRequest(TIMES, place.path, trace_headers(request.environ))
-    calls = services.primary_calls(place, question, uses_replication(request.environ))
+    query = BackendRequest(TIMES, place.path, trace_headers(request.environ))
+    calls = services.primary_calls(place, query, uses_replication(request.environ))
     try:
-        answers = _ask_all(calls, place.settings.post_quorum_timeout)
+        responses = _query_all(calls, place.settings.post_quorum_timeout)
     finally:
         calls.close()
-    if answers is None:
+    if responses is None:
         return None
-    latest = max(answers.latest, default=ZERO)
-    return Date(after(latest, services.clock.now()), is_final=not answers.has_unknown)
+    latest = max(responses.latest, default=ZERO)
+    return Date(after(latest, services.clock.now()), is_final=not responses.has_unknown)
 
 
-class _Answers(NamedTuple):
-    """latest: of each who said. has_unknown: somebody answered and did not."""
+class _Responses(NamedTuple):
+    """The timestamps that servers reported. has_unknown is true if a server responded without one."""
 
     latest: list[Timestamp]
     has_unknown: bool
 
 
-def _ask_all(calls: PrimaryCalls, post_quorum_s: float) -> _Answers | None:
-    """Of a majority with votes, or of all. The rest get a moment: what failed, and lies with them alone, should not
-    come to show over this change."""
+def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
+    """Collects the timestamps of an in-sync majority, or of all members.
+
+    The remaining members get a short wait, so that a failed change that only they have does not override this one.
+    """
     calls.ask_all(calls.how_new)
     unknown: set[int] = set()
-    answered = 0
-    latest, voters, until_s = [], Voters(calls.seats), math.inf
+    responded = 0
+    latest, in_sync, until_s = [], Voters(calls.seats), math.inf
     while calls.active and green.monotonic() < until_s:
         for node, head in calls.wait_for_heads(until_s):
             if LATEST in head.headers:
                 latest.append(timestamp_in(head.headers, LATEST))
-                voters.record(node, head.headers)
+                in_sync.record(node, head.headers)
             else:
                 unknown.add(calls.seats.of(node.index or 0))
-            answered += 1
-        is_enough = len(voters.seats) + len(unknown) >= calls.seats.majority
+            responded += 1
+        is_enough = len(in_sync.seats) + len(unknown) >= calls.seats.majority
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
-    has_quorum = until_s < math.inf or answered == len(calls.nodes)
-    return _Answers(latest, bool(unknown)) if has_quorum else None
+    has_quorum = until_s < math.inf or responded == len(calls.nodes)
+    return _Responses(latest, bool(unknown)) if has_quorum else None

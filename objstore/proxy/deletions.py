@@ -1,6 +1,6 @@
-"""Deletions: objects that a client wants gone and the expirer deletes (SLO with async=on). See doc/formats/objects.md.
+"""Queues objects for deletion by the expirer, as a DELETE of an SLO with async=on does.
 
-Each gets an entry in the expirer's queue (wire/expiry_queue.py).
+Each object gets an entry in the expirer's queue (wire/expiry_queue.py). See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _QUEUES_AT_ONCE = 10
 
 
 class Deletions:
-    """The DeletionService of a worker."""
+    """The worker's implementation of DeletionService."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -38,14 +38,14 @@ class Deletions:
         return all(several(_QUEUES_AT_ONCE, lambda rows: self._add(environ, rows), list(by_container.values())))
 
     def _add(self, environ: Environ, rows: list[ContainerUpdate]) -> bool:
-        """Entries of one container. The first alone, because that makes a container that is missing; the others many at
-        a time."""
+        """Adds entries to one queue container. The first is sent alone, which creates the container; the rest in
+        batches."""
         if not is_success(self._put(environ, rows[0])):
             return False
         for start in range(1, len(rows), _ROWS_AT_ONCE):
             some = rows[start : start + _ROWS_AT_ONCE]
             if self._write(environ, "UPDATE", rows[0].container, "", *update_request(some)) != HTTPStatus.ACCEPTED:
-                # Sharded, or served by somebody who does not know UPDATE.
+                # The container is sharded, or its servers do not support UPDATE.
                 if not all(is_success(self._put(environ, row)) for row in some):
                     return False
         return True
@@ -56,7 +56,7 @@ class Deletions:
     def _write(
         self, environ: Environ, method: str, queue: str, rest: str, headers: Mapping[str, str], body: bytes = b""
     ) -> int:
-        """rest: of the path, behind the container."""
+        """Sends a write to a queue container. `rest` is the part of the path after the container."""
         place = self._services.container_place(self._queue.account, queue)
         lines = [
             ("Host", "localhost"),

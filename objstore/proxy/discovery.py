@@ -1,7 +1,7 @@
-"""GET /info: what this cluster can do and within which limits.
+"""GET /info, which reports the cluster's capabilities and limits.
 
-The signed view (?swiftinfo_sig=…&swiftinfo_expires=…) also shows sections for administrators: HMAC-SHA1 with admin_key
-of "METHOD\\nexpires\\n/info"; a HEAD may show the signature of a GET.
+A signed request (?swiftinfo_sig=…&swiftinfo_expires=…) also gets the admin sections. The signature is the HMAC-SHA1,
+keyed with admin_key, of three lines: the method, the expiry time and "/info". A HEAD may use the signature of a GET.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _INFO_JSON = "application/json; charset=UTF-8"
 
 
 def register(cluster: Cluster, settings: ProxySettings) -> None:
-    """The proxy's own section."""
+    """Registers the proxy's own section of /info."""
     limits = asdict(cluster.limits)
     limits["valid_api_versions"] = list(cluster.limits.valid_api_versions)
     limits.pop("auto_create_account_prefix")
@@ -85,5 +85,5 @@ class Discovery:
             hmac.new(key.encode(), f"{each}\n{expires}\n{PATH}".encode(), hashlib.sha1).hexdigest() for each in methods
         ]
         given = signature.encode("utf-8", "surrogateescape")
-        # Every one is compared, so that the time does not tell which method was signed.
+        # Compare all candidates, so that the timing does not reveal which method was signed.
         return any([hmac.compare_digest(given, each.encode()) for each in valid])

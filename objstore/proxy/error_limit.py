@@ -1,10 +1,11 @@
-"""ErrorLimiter: nodes that fail are left alone for a while. One per worker; nothing is shared.
+"""Error limiting: the proxy skips failing drives for a while. Each worker keeps its own counts.
 
-More than `limit` errors without an interval of calm, or one answer of 507, and the node is skipped for `interval_s`
-after its last error. Its requests go to the next node in order; replication brings home what handoffs took for it.
+A drive is skipped after more than `limit` errors without an error-free interval, or after a single 507, until
+`interval_s` after its last error. Its requests go to the next replica in order, and replication later returns the data
+that handoffs have stored for it.
 
-A node that lets a deadline pass is left alone at the first time, but only until it answers (peers/unresponsive.py): a
-frozen machine costs one request half a second, not every request ten times.
+A server that times out is skipped at once, but only until it responds again (peers/unresponsive.py). A frozen node thus
+delays one request by half a second, instead of delaying ten.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ class ErrorLimiter:
         self._errors: dict[_Key, tuple[int, float]] = {}
 
     def record(self, node: Node) -> bool:
-        """Count an error; True when the node is skipped from now on and was not before."""
+        """Counts an error. Returns True if the drive has just become error-limited."""
         count, last = self._errors.get(_key(node), (0, 0.0))
         now = self._clock.monotonic()
         if count and now - last > self._interval_s:
@@ -34,21 +35,21 @@ class ErrorLimiter:
         return count == self._limit
 
     def suppress(self, node: Node) -> bool:
-        """Skip the node from now on (its device is full or unmounted); True when it was not skipped before."""
+        """Error-limits a drive that is full or unmounted. Returns True if it was not skipped before."""
         was_limited = self.is_limited(node)
         self._errors[_key(node)] = (self._limit + 1, self._clock.monotonic())
         return not was_limited
 
     def note_timeout(self, node: Node) -> bool:
-        """The node let a deadline pass: skip it until it answers. True when it was not skipped for that before."""
+        """Skips a server that has timed out until it responds. Returns True for its first timeout."""
         return self._unresponsive.note_timeout(node.address, node.device.machine)
 
     def has_timed_out(self, node: Node) -> bool:
-        """Whether the node is skipped because it let a deadline pass, and has not answered since."""
+        """Returns whether the server has timed out and has not responded since."""
         return self._unresponsive.has_timed_out(node.address)
 
     def is_limited(self, node: Node) -> bool:
-        """Whether requests do without the node for now."""
+        """Returns whether requests currently skip the replica."""
         if not self._unresponsive.is_empty and self._unresponsive.is_unresponsive(node.address, node.device.machine):
             return True
         if not self._errors:

@@ -1,6 +1,7 @@
-"""X-Delete-At and X-Delete-After of a client's PUT or POST. Pure.
+"""Parses X-Delete-At and X-Delete-After of a client's PUT or POST. Pure.
 
-X-Delete-After is turned into X-Delete-At and wins over it. The result is whole seconds, at most ten digits.
+X-Delete-After is converted to X-Delete-At and takes precedence. The result is in whole seconds, with at most ten
+digits.
 """
 
 from __future__ import annotations
@@ -9,11 +10,11 @@ from objstore.core.errors import BadRequest
 from objstore.wire.expiry_queue import MAX_DELETE_AT
 
 _DIGITS_AT_MOST = 4000
-"""A number that means "never" may be long; what Python refuses to read (from 4,300 digits) is no number."""
+"""A number that means "never" can be long, but Python refuses to parse more than 4,300 digits."""
 
 
 def delete_at(at: str | None, after: str | None, now_s: float) -> int | None:
-    """When the object is to go, or None when the client says nothing. Raises BadRequest."""
+    """Returns the object's expiry time, or None if the client sets none. Raises BadRequest."""
     if after is not None:
         seconds = _whole(after, "X-Delete-After")
         if seconds < 1:
@@ -30,7 +31,7 @@ def delete_at(at: str | None, after: str | None, now_s: float) -> int | None:
 def _whole(text: str, header: str) -> int:
     number = text.strip().removeprefix("+")
     digits = number.removeprefix("-")
-    # int() also takes underscores and digits of other scripts.
+    # int() would also accept underscores and non-ASCII digits.
     if not (digits.isascii() and digits.isdigit() and len(digits) <= _DIGITS_AT_MOST):
         raise BadRequest(f"Non-integer {header}")
     return int(number)

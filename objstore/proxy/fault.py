@@ -1,4 +1,4 @@
-"""FaultLog: what nodes did wrong in requests of the proxy, counted for error limiting and logged. One per worker."""
+"""Logs the failures of storage servers and counts them for error limiting. There is one log per worker."""
 
 from __future__ import annotations
 
@@ -17,34 +17,37 @@ class FaultLog:
         self._logger = logger
 
     def failed(self, node: Node, error: PeerError) -> None:
-        """No answer, or none in time."""
-        self._logger.warning("node failed: device=%s reason=%r", _where(node), str(error))
+        """Records a failed connection or a timeout."""
+        self._logger.warning("backend request failed: device=%s reason=%r", _where(node), str(error))
         if self._errors.record(node):
-            self._logger.error("node left alone after too many errors: device=%s", _where(node))
+            self._logger.error("drive is error-limited after too many errors: device=%s", _where(node))
         if isinstance(error, (PeerTimedOut, ConnectTimedOut)):
             self.silent(node)
 
     def silent(self, node: Node) -> None:
-        """Nothing heard for so long that others were asked. It may still answer: no error yet."""
+        """Records that a server was slow enough to trigger a hedged request. This is not an error yet."""
         if self._errors.note_timeout(node):
-            self._logger.warning("node left alone until it answers: device=%s", _where(node))
+            self._logger.warning("server is unresponsive and is skipped until it responds: device=%s", _where(node))
 
     def is_silent(self, node: Node) -> bool:
-        """Whether the node was asked if it is there, since it was silent(), and has not answered yet."""
+        """Returns whether the server was reported to silent() and has not responded to the probe since."""
         return self._errors.has_timed_out(node)
 
     def refused(self, node: Node, status: int) -> None:
-        """An answer of 5xx. 507 says that the device is not there or full: no need to ask again soon. 529 says that it
-        works and is asked too much: nothing is held against it, and it logs that itself."""
+        """Records a 5xx response.
+
+        507 means that the drive is missing or full, so it is error-limited at once. 529 means that the server is
+        healthy but overloaded; the server logs that itself, and it does not count as an error.
+        """
         if status == TOO_MANY_BACKEND_REQUESTS:
             return
-        self._logger.warning("node refused: device=%s status=%d", _where(node), status)
+        self._logger.warning("backend returned an error: device=%s status=%d", _where(node), status)
         if status == HTTPStatus.INSUFFICIENT_STORAGE:
             limited = self._errors.suppress(node)
         else:
             limited = self._errors.record(node)
         if limited:
-            self._logger.error("node left alone: device=%s status=%d", _where(node), status)
+            self._logger.error("drive is error-limited: device=%s status=%d", _where(node), status)
 
 
 def _where(node: Node) -> str:

@@ -1,9 +1,9 @@
-"""Which headers cross the proxy, and in which direction. Pure.
+"""The headers that the proxy forwards in each direction. Pure.
 
-To object servers every client header goes on but for hop-by-hop ones, credentials, which no storage
-server needs, and the names by which servers tell each other whom to update: taken from a client those would make our
-servers send requests to addresses of its choice (CVE-2026-50221). To account and container servers only what they
-store goes on. X-Backend-* and sysmeta come from filters alone: the gatekeeper has removed a client's own.
+Object servers get every client header except three kinds: hop-by-hop headers, credentials, which no storage server
+needs, and the headers that name update targets. With the latter, a client could make servers send requests to any
+address (CVE-2026-50221). Account and container servers get only the headers that they store. X-Backend-* and sysmeta
+headers come only from filters, because the gatekeeper has removed the client's own.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _NEVER_SENT = frozenset({
     "accept-encoding", "content-length", "referer", "user-agent", "x-timestamp", "x-trans-id",
     "x-openstack-request-id", "x-delete-after", "x-detect-content-type",
 }) | IDENTITY_HEADERS | NEVER_OF_CLIENTS  # fmt: skip
-_NEVER_ANSWERED = frozenset({
+_NEVER_RETURNED = frozenset({
     "connection", "keep-alive", "transfer-encoding", "date", "server", "trailer", LATER, LEASED, DIGEST, VOTE,
     PRIMARIES,
 })  # fmt: skip
@@ -38,8 +38,8 @@ OWNER_HEADERS = frozenset({
     "x-account-meta-temp-url-key", "x-account-meta-temp-url-key-2", "x-account-access-control",
     "x-container-meta-temp-url-key", "x-container-meta-temp-url-key-2",
 })  # fmt: skip
-"""Shown to and set by the owner of the account alone; docs.openstack.org/swift/latest/overview_acl.html calls them
-privileged. All other settings of a container, quotas and versions among them, are for whoever may change containers."""
+"""The headers that only the account's owner can see and set; docs.openstack.org/swift/latest/overview_acl.html calls
+them privileged. Any user who may change containers can change all other settings, including quotas and versioning."""
 _OWNER_KEYS = frozenset(
     environ_key(form) for name in OWNER_HEADERS for form in (name, f"x-remove-{name.removeprefix('x-')}")
 )
@@ -49,7 +49,7 @@ _AGENT_NAME = "proxy-server"
 
 @lru_cache(maxsize=4096)
 def _sent_name(key: str) -> str:
-    """The wire name of an environ key that goes on to object servers, else empty."""
+    """Returns the header name for an environ key that is forwarded to object servers, and "" for any other key."""
     if not key.startswith("HTTP_") and key != "CONTENT_TYPE":
         return ""
     name = header_name(key)
@@ -57,8 +57,10 @@ def _sent_name(key: str) -> str:
 
 
 def object_headers(environ: Environ) -> list[tuple[str, str]]:
-    """A client's headers as object servers get them. Host is among them whatever the client sent: servers are asked in
-    HTTP/1.1, which requires it, and a client of HTTP/1.0 may leave it out."""
+    """Returns the client's headers for an object server.
+
+    Host is always included: backend requests use HTTP/1.1, which requires it, and an HTTP/1.0 client may omit it.
+    """
     found = [(_sent_name(key), environ[key]) for key in filter(_sent_name, environ)]
     if "HTTP_HOST" not in environ:
         found.append(("Host", "localhost"))
@@ -66,8 +68,10 @@ def object_headers(environ: Environ) -> list[tuple[str, str]]:
 
 
 def kept_headers(environ: Environ, kind: str) -> Iterator[tuple[str, str]]:
-    """(lower-case name, value) of what an account or container server stores or obeys, X-Remove-… already turned into
-    an empty value. A removal wins over a value of the same name."""
+    """Yields the lower-case name and the value of each header that an account or container server stores or obeys.
+
+    X-Remove-… becomes an empty value, and takes precedence over a value of the same name.
+    """
     removed = dict.fromkeys(_removals(environ, kind), "")
     yield from removed.items()
     prefixes = (f"x-{kind}-meta-", f"x-{kind}-sysmeta-", "x-backend-")
@@ -79,7 +83,7 @@ def kept_headers(environ: Environ, kind: str) -> Iterator[tuple[str, str]]:
 
 
 def _removals(environ: Environ, kind: str) -> Iterator[str]:
-    """The names that X-Remove-… takes away, whatever its value: many clients send none."""
+    """Yields the names that X-Remove-… headers remove. Their values are ignored, because many clients send none."""
     for key in environ:
         if key.startswith("HTTP_X_REMOVE_"):
             rest = header_name(key).removeprefix("x-remove-")
@@ -90,12 +94,12 @@ def _removals(environ: Environ, kind: str) -> Iterator[str]:
 
 
 def backend_flags(environ: Environ) -> list[tuple[str, str]]:
-    """The X-Backend-* headers that filters or internal clients have set."""
+    """Returns the X-Backend-* headers that filters or internal clients have set."""
     return [(title(header_name(key)), value) for key, value in environ.items() if key.startswith("HTTP_X_BACKEND_")]
 
 
 def trace_headers(environ: Environ) -> list[tuple[str, str]]:
-    """Who asks: transaction id, our name, and the client's request without its query (it may hold a signature)."""
+    """Returns the headers that identify a request in backend logs: the user agent and the transaction ID."""
     found = [("User-Agent", agent())]
     transaction = environ.get(TRANSACTION_ID)
     if transaction:
@@ -104,22 +108,23 @@ def trace_headers(environ: Environ) -> list[tuple[str, str]]:
 
 
 def agent() -> str:
-    """proxy-server <pid>: asked each time, because workers fork after import."""
+    """Returns "proxy-server <pid>". The pid is read each time, because workers fork after import."""
     return f"{_AGENT_NAME} {os.getpid()}"
 
 
 def answered(headers: Mapping[str, str]) -> dict[str, str]:
-    """A storage server's headers as they leave: without those of its connection, and what it tells the proxy alone."""
-    return {name: value for name, value in headers.items() if name not in _NEVER_ANSWERED}
+    """Returns a storage server's response headers without the hop-by-hop ones and those meant only for the proxy."""
+    return {name: value for name, value in headers.items() if name not in _NEVER_RETURNED}
 
 
 def hide_owner_headers(headers: dict[str, str]) -> None:
-    """Take out of an answer what only the owner sees."""
+    """Removes the headers that only the owner may see from a response."""
     for name in OWNER_HEADERS:
         headers.pop(name, None)
 
 
 def ignore_owner_headers(environ: Environ) -> None:
-    """Take out of a request what only the owner sets and removes; the rest of it counts."""
+    """Removes the headers that only the owner may set or remove from a request. The rest of the request still
+    applies."""
     for key in _OWNER_KEYS & environ.keys():
         del environ[key]

@@ -1,13 +1,15 @@
-"""Facts about accounts and containers, cached: who may read it, which policy it has, whether it is there at all.
+"""The cache of account and container info: existence, ACLs and storage policy.
 
-Every request needs them, so an entry lives for the recheck interval in the worker that fetched it. Workers of a
-machine see each other's changes at once: an entry is good only while the generation of its name is the one read
-before it was fetched (runtime.generations), and every PUT, POST and DELETE bumps it before it starts and after it
-ends. Between machines an entry is trusted for MACHINE_LIFE_S at most; where consistency is strong, for as long as the
-servers have leased it (wire/lease.py), and a change is acknowledged when no other machine goes by what was before.
+Every request needs this info, so the worker that fetches an entry keeps it for the recheck interval. The workers of a
+node see each other's changes at once. An entry is valid only while its name has the generation that was read before the
+fetch (runtime/generations.py), and every PUT, POST and DELETE increments that generation before it starts and after it
+ends.
 
-A fetch hears a quorum of the primaries and takes the newest answer: a write that was acknowledged has reached one of
-them, so no request sees an ACL that was revoked before it.
+Changes through other nodes are seen within MACHINE_LIFE_S. With strong consistency, an entry is valid only during its
+lease (wire/consistency/lease.py), and a change is acknowledged only after the leases of all other nodes have expired.
+
+A fetch reads from a quorum of the primaries and uses the newest response. Every acknowledged write has reached one of
+them, so no request sees an ACL that was revoked before it began.
 """
 
 from __future__ import annotations
@@ -41,10 +43,10 @@ from objstore.wire.lease import LEASE_S, seconds_leased
 from objstore.wire.request import RESERVED_TOO, of_policy
 
 MACHINE_LIFE_S = 5.0
-"""A change made through another machine is seen within this time."""
+"""A change made through another node is seen within this time."""
 ABSENT_LIFE_FACTOR = 0.1
 _ENTRIES_AT_MOST = 10_000
-_UNSETTLED_S, _LOOK_INTERVAL_S = 5.0, 0.05
+_UNDECIDED_S, _POLL_INTERVAL_S = 5.0, 0.05
 _IS_LINK_TO_VERSION = "x-object-sysmeta-versions-symlink"
 _LINK_TARGET = "x-object-sysmeta-symlink-target"
 _CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
@@ -58,7 +60,7 @@ class _Entry:
 
 
 class Infos:
-    """The InfoService of a worker."""
+    """The worker's implementation of InfoService."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -71,11 +73,11 @@ class Infos:
 
     @property
     def is_strong(self) -> bool:
-        """Whether consistency of accounts and containers is."""
+        """Whether accounts and containers are strongly consistent."""
         return self._services.settings.is_strong
 
     def account(self, environ: Environ, account: str, *, fresh: bool = False) -> AccountInfo:
-        """fresh: as it is now, not as it was when somebody asked last."""
+        """Returns the account's info. `fresh` bypasses the cache."""
         name = f"/{account}"
         found = None if fresh else self._cached(name)
         if found is None:
@@ -85,11 +87,13 @@ class Infos:
         return found
 
     def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
-        """Of a container whose account exists; in an account that does not, no container does. fresh: not as it was
-        when somebody asked last: what it holds changes all the time."""
+        """Returns the container's info, which is 404 if its account does not exist.
+
+        fresh: Bypasses the cache, whose object and byte counts are soon outdated.
+        """
         found = self.container_leased(environ, account, container, fresh=fresh)
-        if self._is_unsettled(found):
-            found = self._settled(environ, account, container)
+        if self._is_undecided(found):
+            found = self._await_decision(environ, account, container)
         if not account.startswith(self._services.cluster.limits.auto_create_account_prefix):
             owner = self.account(environ, account)
             if owner.status in _CACHED:
@@ -97,7 +101,8 @@ class Infos:
         return found
 
     def container_leased(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
-        """As everybody may go by it for now, or as it is now: then settled or not. fresh: the latter."""
+        """Returns the cached info, or else the current info, even if a deletion is undecided. `fresh` bypasses the
+        cache."""
         name = f"/{account}/{container}"
         found = None if fresh else self._cached(name)
         if found is None:
@@ -107,24 +112,25 @@ class Infos:
         return found
 
     def container_with_rows(self, environ: Environ, account: str, container: str) -> ContainerInfo:
-        """As it is now, with every object that is known to a majority."""
+        """Returns the current info, counting every object that a majority has."""
         place = self._services.container_place(account, container)
         return container_info.decode(*self._head(environ, place, "", with_rows=True))
 
     def container_now(self, environ: Environ, account: str, container: str) -> ContainerInfo:
-        """As it is now, settled or not."""
+        """Returns the current info, even if a deletion is undecided."""
         place = self._services.container_place(account, container)
         return container_info.decode(*self._head(environ, place, ""))
 
     def container_row(self, environ: Environ, account: str, container: str) -> tuple[int, AccountUpdate | None]:
-        """Its status, and what its account is to know of it: nothing where there never was one, or nobody knows."""
+        """Returns the container's status and its row for the account. The row is None if it never existed or is
+        unknown."""
         place = self._services.container_place(account, container)
         status, headers = self._head(environ, place, "", with_rows=True)
         if container_info.known_policy(headers) is None:
             return status, None
         row = container_info.row(headers)
-        if self._is_unsettled(container_info.decode(status, headers)):
-            # What is being taken back would keep it in the account's listing.
+        if self._is_undecided(container_info.decode(status, headers)):
+            # Objects that are being rolled back would keep the container in the account's listing.
             row = row._replace(object_count=0, bytes_used=0)
         return status, row
 
@@ -137,9 +143,9 @@ class Infos:
 
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:
-        """Around a write to an account or container: whatever anybody has cached of it ends with it."""
+        """Wraps a write to an account or container, and invalidates its cached info in all workers of this node."""
         name = f"/{account}" if container is None else f"/{account}/{container}"
-        # Before: what is fetched while the write runs may be old. After: so may what was fetched in between.
+        # Increment twice: info fetched before the write is outdated, and info fetched during it may be.
         self._services.generations.bump(name)
         try:
             yield
@@ -148,7 +154,7 @@ class Infos:
 
     @staticmethod
     def await_leases(write: Write) -> None:
-        """After a change: until no other machine goes by what was before."""
+        """Waits after a change until the leases of all other nodes have expired."""
         left_s = max((seconds_leased(reply.headers) for reply in write.replies), default=0.0)
         if left_s:
             green.sleep(left_s)
@@ -156,17 +162,20 @@ class Infos:
     def _fetched(
         self, name: str, fetch: Callable[[], AccountInfo | ContainerInfo], life_s: float, fresh: bool
     ) -> AccountInfo | ContainerInfo:
-        """Whoever finds somebody fetching waits for him, once, and looks into the cache again: when an entry ends, all
-        requests of that moment need it."""
+        """Fetches and caches an entry.
+
+        If a fetch is already running, the caller waits for it once and checks the cache again, because all concurrent
+        requests miss when an entry expires.
+        """
         if not fresh and (fetched := self._fetching.get(name)) is not None:
             fetched.wait()
             if (found := self._cached(name)) is not None:
                 return found
-        stamp, asked_s = self._services.generations.stamp(name), self._services.clock.monotonic()
+        stamp, fetched_s = self._services.generations.stamp(name), self._services.clock.monotonic()
         self._fetching[name] = done = green.Future()
         try:
             found = fetch()
-            self._keep(name, found, stamp, asked_s, life_s)
+            self._keep(name, found, stamp, fetched_s, life_s)
         finally:
             if self._fetching.get(name) is done:
                 del self._fetching[name]
@@ -183,12 +192,12 @@ class Infos:
             return None
         return entry.info
 
-    def _keep(self, name: str, info: AccountInfo | ContainerInfo, stamp: int, asked_s: float, life_s: float) -> None:
-        if isinstance(info, ContainerInfo) and (info.is_closed or self._is_unsettled(info)):
+    def _keep(self, name: str, info: AccountInfo | ContainerInfo, stamp: int, fetched_s: float, life_s: float) -> None:
+        if isinstance(info, ContainerInfo) and (info.is_closed or self._is_undecided(info)):
             return
         if not info.exists:
-            # Where consistency is strong absence is not kept. While the PUT of a container waits for leases to end,
-            # another client may find it there and put an object, which everybody has to see from then on.
+            # Absence is not cached under strong consistency. While a container PUT waits for leases, another client can
+            # find the container and store an object, which all clients must see from then on.
             if self.is_strong or info.status not in _CACHED:
                 return
             life_s *= ABSENT_LIFE_FACTOR
@@ -196,7 +205,7 @@ class Infos:
         if len(self._entries) >= _ENTRIES_AT_MOST:
             self._entries.pop(next(iter(self._entries)))
         self._entries.pop(name, None)
-        self._entries[name] = _Entry(info, stamp, asked_s + min(life_s, most_s))
+        self._entries[name] = _Entry(info, stamp, fetched_s + min(life_s, most_s))
 
     def _fetch_account(self, environ: Environ, account: str) -> AccountInfo:
         place = self._services.account_place(account)
@@ -205,22 +214,24 @@ class Infos:
             status = HTTPStatus.GONE
         return account_info.decode(status, headers)
 
-    def _is_unsettled(self, info: ContainerInfo) -> bool:
-        """Whether it was deleted, and is there for what came into it since."""
+    def _is_undecided(self, info: ContainerInfo) -> bool:
+        """Returns whether the container was deleted and exists only because of objects that arrived afterwards."""
         return info.was_deleted and info.exists and self.is_strong
 
-    def _settled(self, environ: Environ, account: str, container: str) -> ContainerInfo:
-        """As a rule what came too late is taken back (container_deletion.py). Where nobody has done so for longer than
-        any write takes the container is put again, for good.
+    def _await_decision(self, environ: Environ, account: str, container: str) -> ContainerInfo:
+        """Waits until a deleted container with late objects is either gone or restored.
 
-        Nobody waits for this as for a fetch: it may be the very one who is to take something back."""
+        Late objects are usually rolled back (see ContainerDeletions). If that has not happened for longer
+        than any write takes, the container is restored permanently. Other requests do not wait for this as they do for
+        a fetch, because one of them may be the request that has to roll back.
+        """
         services, place = self._services, self._services.container_place(account, container)
-        give_up_s = green.monotonic() + _UNSETTLED_S
+        give_up_s = green.monotonic() + _UNDECIDED_S
         while True:
-            green.sleep(_LOOK_INTERVAL_S)
+            green.sleep(_POLL_INTERVAL_S)
             status, headers = self._head(environ, place, "")
             info = container_info.decode(status, headers)
-            if not self._is_unsettled(info):
+            if not self._is_undecided(info):
                 return info
             if green.monotonic() > give_up_s:
                 break
@@ -250,7 +261,12 @@ class Infos:
         with_rows: bool = False,
         more: Sequence[tuple[str, str]] = (),
     ) -> tuple[int, Mapping[str, str]]:
-        """policy_index: of an object. with_rows: see Services.read_database. more: further headers."""
+        """Sends a HEAD and returns its status and headers.
+
+        policy_index: The storage policy, if the request is for an object.
+        with_rows: See Services.read_database.
+        more: Additional request headers.
+        """
         services = self._services
         headers = [
             ("Host", environ.get("HTTP_HOST", "localhost")),

@@ -1,12 +1,13 @@
-"""A read of an account or a container that misses nothing a majority of the primaries has acknowledged.
+"""Quorum reads of accounts and containers, with read repair.
 
-A database is no value that is newer or older: each replica may have rows that another lacks. So one primary is sent the
-request, and as many others as make a majority say what they hold, as a digest (wire/times.py). Where that is the same,
-the first one's answer has it all. Else the others bring it what they have, as replication does, and it is asked again:
-whatever was acknowledged before the read began is among that. What changes meanwhile may be in it or not.
+One database replica is not newer or older than another: each can have rows that the other lacks. The proxy sends the
+request to one primary, and as many others as complete a majority report a digest of their content
+(wire/consistency/times.py). If the digests match, the first primary's response is complete. Otherwise the others push
+their rows to it, as replication does, and the proxy sends the request again. The response then includes everything that
+was acknowledged before the read began. Concurrent changes may or may not be included.
 
-A primary without a vote may have lost what it acknowledged (runtime/votes.py). It is counted as if it had not answered,
-unless all have: then whatever is left is known.
+A stale primary may have lost what it acknowledged (consistency/sync_state.py), so it is treated as if it had not
+responded. The exception is that all members have responded, because all surviving data is then known.
 """
 
 from __future__ import annotations
@@ -21,11 +22,14 @@ from objstore.wire.times import DIGEST, NO_DATABASE, Digest
 
 
 class LevelRead:
-    """run() once; then `winner`, or `status` and `heads`, as of a Read. is_unknown: some server does not say what it
-    holds, so that any read is as good as this one."""
+    """One quorum read of a database.
+
+    Call run() once. The result is then `winner`, or else `status` and `heads`, as in FirstResponseRead. `is_unknown` is
+    true if a server returns no digest, in which case a quorum read is no better than any other.
+    """
 
     def __init__(self, calls: PrimaryCalls, *, with_rows: bool) -> None:
-        """with_rows: what is listed counts; else only what the account or container is."""
+        """With with_rows, the listed rows must match too; otherwise only the existence and metadata must."""
         self._calls = calls
         self._with_rows = with_rows
         self._digests: dict[int, Digest] = {}
@@ -44,16 +48,16 @@ class LevelRead:
         for _ in range(needed - 1):
             calls.ask_next(calls.how_new)
         try:
-            self._listen()
+            self._collect_responses()
             if self._first is not None and not self.is_unknown and self._is_majority(self._counted()):
-                self._answer(self._first)
+                self._repair_and_respond(self._first)
         finally:
             if self._first is not None and self.winner is None:
                 calls.let_go(self._first)
             calls.close()
 
     def _counted(self) -> Mapping[int, Digest]:
-        """What those hold who vote; where they are no majority, all, if everybody has answered."""
+        """Returns the digests of the in-sync replicas, or of all if those are no majority and all have responded."""
         voters = self.voters.indexes
         if not self._is_majority(voters) and len(self._digests) == len(self._calls.nodes):
             return self._digests
@@ -62,22 +66,24 @@ class LevelRead:
     def _is_majority(self, counted: Collection[int]) -> bool:
         return self._calls.seats.is_majority(counted, counted)
 
-    def _listen(self) -> None:
-        """Until so many have said what they hold, and somebody has answered the request; where nobody has a database,
-        until all have said it: it may have come to new places just now."""
+    def _collect_responses(self) -> None:
+        """Collects responses until a majority has reported digests and one replica has served the request.
+
+        If none of them has the database, all members are queried, because the ring may just have moved it.
+        """
         calls = self._calls
         while not self.is_unknown:
             for exchange in calls.wait():
-                self._take(exchange)
+                self._record(exchange)
             counted = self._counted()
             is_enough = self._is_majority(counted) and self._first is not None
             if is_enough and any(digest != NO_DATABASE for digest in counted.values()):
                 return
             if not calls.active and not calls.ask_next(calls.how_new if self._first else calls.request):
-                if self._first is not None or not self._ask_again():
+                if self._first is not None or not self._resend_request():
                     return
 
-    def _take(self, exchange: Exchange) -> None:
+    def _record(self, exchange: Exchange) -> None:
         calls, primary = self._calls, exchange.node.index or 0
         if calls.is_unknown(exchange):
             self.is_unknown = True
@@ -95,18 +101,18 @@ class LevelRead:
             else:
                 calls.let_go(exchange)
 
-    def _ask_again(self) -> bool:
-        """The request to somebody who has said what it holds: who was to answer it has failed."""
+    def _resend_request(self) -> bool:
+        """Sends the request to a replica that has reported its digest, after the first choice has failed."""
         calls = self._calls
         return any(calls.ask(calls.nodes[primary], calls.request) for primary in self._digests)
 
-    def _answer(self, first: Exchange) -> None:
+    def _repair_and_respond(self, first: Exchange) -> None:
         calls, counted = self._calls, self._counted()
-        asked = first.node.index or 0
-        primary = asked if asked in counted else next(iter(counted))
-        own, had_vote = counted[primary], primary in self.voters.indexes
+        queried = first.node.index or 0
+        primary = queried if queried in counted else next(iter(counted))
+        own, was_in_sync = counted[primary], primary in self.voters.indexes
         others = [each for each, digest in counted.items() if not own.has_all_of(digest, self._with_rows)]
-        if others or primary != asked:
+        if others or primary != queried:
             calls.let_go(first)
             self._first = None
             if not all(calls.spread(other, [primary]) for other in others):
@@ -115,9 +121,9 @@ class LevelRead:
                 return
             while calls.active and self._first is None:
                 for exchange in calls.wait():
-                    self._take(exchange)
-            if self._first is None or (had_vote and primary not in self.voters.indexes):
-                return  # Or it has lost what it had, just now.
+                    self._record(exchange)
+            if self._first is None or (was_in_sync and primary not in self.voters.indexes):
+                return  # The replica has failed, or has just become stale.
             first = self._first
         assert first.head is not None
         self.status = first.head.status

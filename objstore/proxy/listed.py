@@ -1,9 +1,10 @@
-"""Whether every later listing has a write: its row is on a majority of the container's servers.
+"""Ensures that a write's row is on a majority of the container's replicas, so that every later listing includes it.
 
-Object servers send the rows before they answer. Where a container server did not take its row in time, they keep it for
-their updater and say so (wire/update_targets.py). While a majority has the row a listing finds it, for that asks a
-majority, too. Else a server that has done the write is sent it again, for all of the container's servers: they may have
-been slow, or come back. If that does not help nobody can promise it, and the client hears 503.
+Object servers send the rows before they respond. If a container server does not accept a row in time, the object server
+saves it for its updater and reports that (wire/update_targets.py). A listing reads from a majority, so it finds any row
+that a majority has. If too few have the row, the proxy resends the write to an object server that has applied it, with
+all container replicas as update targets: they may have been slow, or may be back. If that fails too, the client gets
+503.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from objstore.runtime import green
 from objstore.wire.update_targets import AGAIN, CONTAINER, LISTED, Target, decode, encode, taken_of, targets_of
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
-"""Before each time that the write is sent again."""
+"""The pause before each attempt to resend the write."""
 
 
 def is_in_doubt(
@@ -34,11 +35,15 @@ def is_in_doubt(
     *,
     is_shard: bool = False,
 ) -> bool:
-    """Whether fewer than a majority have the row, as far as is known. requests: of each slot of the write. rows: the
-    place of the container."""
+    """Returns whether the row is not known to be on a majority of the container's replicas.
+
+    requests: The request of each slot of the write.
+    rows: The location of the container or shard that gets the row.
+    is_shard: Whether that is a shard.
+    """
     replies = list(replies)
     if not any(LISTED in reply.headers for reply in replies):
-        return False  # As a rule: the servers to tell were dealt out so that a majority hears of it (targets.py).
+        return False  # The usual case: the update targets were assigned so that the row reaches a majority.
     if is_shard:
         # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
         services.refresh_members(rows)
@@ -46,7 +51,7 @@ def is_in_doubt(
 
 
 def takers(kind: str, requests: Sequence[BackendRequest], replies: Iterable[WriteReply]) -> set[Target]:
-    """Who has taken the row of a write. kind: as of wire/update_targets.py."""
+    """Returns the update targets that have stored the row of a write. kind is as in wire/update_targets.py."""
     taken: set[Target] = set()
     for reply in replies:
         request = requests[reply.slot] if reply.slot < len(requests) else None
@@ -67,12 +72,14 @@ def is_brought(
     *,
     use_replication: bool,
 ) -> bool:
-    """Whether a majority of the container's servers has the row after all.
+    """Resends a write for the sake of its row. Returns whether a majority of the container's replicas has the row.
 
-    place: of the object.
-    stored: who has done the write. They are asked first: another one may be frozen, and hold it up for node_timeout.
-    headers: of the write.
-    etag: of the body that it had: a server that has the object no more must not take the empty one for it."""
+    place: The location of the object.
+    stored: The replicas that have applied the write. They are tried first, because another one may be frozen and would
+    delay the response for node_timeout.
+    headers: The headers of the write.
+    etag: The ETag of its body. It keeps a server that no longer has the object from storing the empty body.
+    """
     targets = targets_of(rows.members, rows.partition, use_replication=use_replication)
     own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
     again = BackendRequest(method, place.path, [*headers, (title(AGAIN), "yes"), *own])
@@ -82,17 +89,17 @@ def is_brought(
             exchange = services.caller.start(node, again, use_replication=use_replication)
             deadline_s = green.monotonic() + place.settings.node_timeout
             if exchange.failure is None and not wait_for_some([exchange], deadline_s):
-                exchange.fail(PeerTimedOut(f"no answer to {method}"))
-            taken = _taken(services, exchange, targets)
+                exchange.fail(PeerTimedOut(f"no response to {method}"))
+            taken = _targets_reached(services, exchange, targets)
             if taken is not None:
                 if is_majority(services, rows, taken):
                     return True
-                break  # Another server would reach no more of them.
+                break  # Another object server would reach no more of the targets.
     return False
 
 
 def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
-    """Whether these are all servers of the database, or enough of those that count."""
+    """Returns whether these targets are all replicas of the database, or a quorum of those that count."""
     places = {(target.address, target.device) for target in taken}
     stored = [
         node
@@ -102,9 +109,11 @@ def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> b
     return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
 
 
-def _taken(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:
-    """Who has the row; None of a server that has not done the write, or does not answer. Where there is something
-    newer, it is the row of that."""
+def _targets_reached(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:
+    """Returns the targets that have the row, or None if the server did not respond or has not applied the write.
+
+    If the server has a newer version, the row is that of the newer version.
+    """
     head = exchange.head
     if head is None:
         assert exchange.failure is not None

@@ -1,5 +1,7 @@
-"""Listings: GET and HEAD of accounts and containers. Servers are always asked for JSON, and its bytes pass untouched:
-the listing_formats filter turns them into what the client wants.
+"""GET and HEAD of accounts and containers.
+
+The proxy always requests JSON and passes the bytes through unchanged. The listing_formats filter converts them to the
+format that the client requested.
 """
 
 from __future__ import annotations
@@ -30,10 +32,12 @@ def listing(
     extra_headers: Headers | None = None,
     extra_query: str = "",
 ) -> Response:
-    """The answer of a replica with its whole body, which the listing limit bounds; 412 for a limit above that.
+    """Returns a replica's response with its whole body, or 412 if the client's limit exceeds `limit`.
 
-    limit: rows of a page at most. extra_headers, extra_query: for the server, beside the client's own. Another replica
-    is asked when one breaks off in the middle of its body. Raises BadQuery.
+    If a replica fails in mid-body, another one is tried. Raises BadQuery.
+
+    limit: The most rows of a page, which bounds the size of the body.
+    extra_headers, extra_query: Additions to the client's own headers and query.
     """
     try:
         query = _query(request, limit)
@@ -44,7 +48,7 @@ def listing(
 
 
 def listing_headers(services: Services, request: Request, extra_headers: Headers) -> Headers:
-    """The headers of a GET or HEAD on behalf of `request`. extra_headers replace its flags of the same name."""
+    """Returns the headers of a GET or HEAD on behalf of `request`. extra_headers replace its flags of the same name."""
     environ = request.environ
     return [
         ("Host", environ.get("HTTP_HOST", "localhost")),
@@ -55,7 +59,7 @@ def listing_headers(services: Services, request: Request, extra_headers: Headers
 
 
 def fetch(services: Services, request: Request, place: Place, backend: BackendRequest) -> Response:
-    """Send a GET or HEAD of a database on behalf of `request`, and return the response with its whole body."""
+    """Sends a GET or HEAD of a database on behalf of `request`, and returns the response with its whole body."""
     environ = request.environ
     answers_required = len(place.primaries) if is_true(request.header("x-newest")) else 1
     for _ in range(_READ_RETRIES):
@@ -79,7 +83,7 @@ def fetch(services: Services, request: Request, place: Place, backend: BackendRe
 
 
 def _page(method: str, head: ResponseHead, body: bytes) -> Response:
-    """A server's answer as the client is told it. A HEAD keeps the content-length that it came with."""
+    """Converts a server's response for the client. A HEAD keeps the server's Content-Length."""
     headers = answered(head.headers)
     headers["accept-ranges"] = "bytes"
     if method == "GET":
@@ -98,10 +102,11 @@ class _OverLimit(Exception):
 
 
 def _query(request: Request, limit: int) -> str:
-    """The client's parameters with format=json. A limit that is not a number is ignored, one over the limit refused."""
+    """Returns the client's query with format=json. A non-numeric limit is ignored; one that is too large is an
+    error."""
     parameters = dict(request.query)
-    wanted = parameters.get("limit", "")
-    if wanted.isascii() and wanted.isdigit() and int(wanted[:20]) > limit:
+    requested = parameters.get("limit", "")
+    if requested.isascii() and requested.isdigit() and int(requested[:20]) > limit:
         raise _OverLimit
     parameters["format"] = "json"
     try:

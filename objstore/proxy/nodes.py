@@ -1,8 +1,10 @@
-"""NodeOrder: which nodes a request asks, and in what order. Primaries first, then handoffs in the ring's order.
+"""The order in which a request tries replicas: primaries first, then handoffs in ring order.
 
-Reads ask at most request_node_count nodes. Writes get a slot per replica and a stream of handoffs that stand in for
-whoever refuses. Nodes under error limiting are left out, and asked last: for the request that the others cannot serve,
-because a node may be back long before its limit ends. See doc/formats/rings.md and doc/formats/servers.md.
+A read tries at most request_node_count replicas. A write gets one slot per replica, and a sequence of handoffs that
+replace failed servers. Error-limited replicas are skipped at first. They are tried last, if the others cannot serve the
+request, because a server may recover long before its error limit ends.
+
+See doc/formats/rings.md and doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -27,13 +29,13 @@ Key = Callable[[Node], float]
 
 @dataclass(frozen=True, slots=True)
 class Affinity:
-    """Places with their priorities, the lowest nearest. Without places there is no affinity."""
+    """Regions and zones with their priorities; the lowest number is the nearest. An empty list means no affinity."""
 
     places: tuple[tuple[Place, int], ...] = ()
 
     @classmethod
     def parse(cls, text: str, *, with_priority: bool) -> Affinity:
-        """`r1z1=100, r2=200`, or without priorities `r1, r2z1`. Raises ValueError."""
+        """Parses `r1z1=100, r2=200`, or `r1, r2z1` without priorities. Raises ValueError."""
         places: dict[Place, int] = {}
         for item in filter(None, (part.strip() for part in text.split(","))):
             matched = _AFFINITY.match(item)
@@ -43,12 +45,12 @@ class Affinity:
         return cls(tuple(places.items()))
 
     def priority(self) -> Key:
-        """Of a node: its zone's, else its region's, else last."""
+        """Returns a sort key: the priority of a replica's zone, or else of its region, or else the last place."""
         places = dict(self.places)
         return lambda node: places.get((node.region, node.zone), places.get((node.region, None), _LAST))
 
     def locality(self) -> Callable[[Node], bool] | None:
-        """Whether a node is in one of the places; None without any."""
+        """Returns a test for whether a replica is in a listed region or zone, or None if none is listed."""
         places = dict(self.places)
         if not places:
             return None
@@ -56,14 +58,14 @@ class Affinity:
 
 
 class Shuffler(Protocol):
-    """random.Random, or the random module itself."""
+    """An instance of random.Random, or the random module itself."""
 
     def shuffle(self, x: Any) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
 class Counting:
-    """`2 * replicas` or a number: how many nodes."""
+    """A number of replicas to try, given as a number or as a multiple such as `2 * replicas`."""
 
     number: int
     per_replica: bool
@@ -81,7 +83,7 @@ class Counting:
 
 @dataclass(slots=True)
 class Timings:
-    """How long each address took lately, for sorting_method = timing. A reading is forgotten after its expiry."""
+    """The latest response time of each address, for sorting_method = timing. Measurements expire."""
 
     clock: Clock
     expiry_s: float = TIMING_EXPIRY_S
@@ -91,14 +93,14 @@ class Timings:
         self._readings[node.address] = (round(elapsed_s, 3), self.clock.monotonic() + self.expiry_s)
 
     def of(self, node: Node) -> float:
-        """Seconds; -1 when nothing is known, so that everybody gets measured."""
+        """Returns the response time in seconds, or -1 if it is unknown, so that every server gets measured."""
         elapsed, expires = self._readings.get(node.address, (-1.0, 0.0))
         return elapsed if expires > self.clock.monotonic() else -1.0
 
 
 @dataclass(frozen=True, slots=True)
 class Ordering:
-    """The choices of one policy. key: None shuffles alone. is_local: None when writes have no affinity."""
+    """The ordering options of one policy. key is None for a plain shuffle; is_local is None without write affinity."""
 
     request_node_count: Counting
     key: Key | None = None
@@ -108,17 +110,23 @@ class Ordering:
 
 
 class Reading(NamedTuple):
-    """Who answers a read. nodes: nearest first; lazy, because most reads need one. doubtful: who was left out on the
-    way, to be asked when all others could not answer."""
+    """The replicas that can serve a read.
+
+    nodes: The usable replicas, nearest first. The iterator is lazy, because most reads need only one.
+    doubtful: The error-limited replicas that were skipped, to be tried if all others fail.
+    """
 
     nodes: Iterator[Node]
     doubtful: Iterable[Node]
 
 
 class Writing(NamedTuple):
-    """Who serves a write. slots: of each replica, None for one whose node is left out. handoffs: to lend, in order.
-    doubtful: who was left out on the way, primaries first, to be asked when all others could not help.
-    The source of a moving replica has a slot after those of the replicas."""
+    """The replicas that can serve a write.
+
+    slots: The replica for each slot, or None if it is error-limited. The source of a moving replica has an extra slot.
+    handoffs: The handoffs, in order.
+    doubtful: The error-limited replicas that were skipped, primaries first, to be tried if all others fail.
+    """
 
     slots: list[Node | None]
     handoffs: Iterator[Node]
@@ -126,8 +134,11 @@ class Writing(NamedTuple):
 
 
 class NodeOrder:
-    """Each node comes once, as usable or as doubtful, whatever becomes of it while the request runs: two slots of a
-    write must never be served by one node."""
+    """Orders the replicas of a partition.
+
+    Each replica appears once, as usable or as error-limited, even if its state changes during the request. Two slots of
+    a write must never be filled by the same drive.
+    """
 
     def __init__(self, ordering: Ordering, errors: ErrorLimiter, chooser: Shuffler) -> None:
         self._ordering = ordering
@@ -135,24 +146,24 @@ class NodeOrder:
         self._random = chooser
 
     def reading(self, ring: Ring, partition: int) -> Reading:
-        left_out: list[Node] = []
-        return Reading(self._reading(ring, partition, left_out), left_out)
+        skipped: list[Node] = []
+        return Reading(self._reading(ring, partition, skipped), skipped)
 
-    def _reading(self, ring: Ring, partition: int, left_out: list[Node]) -> Iterator[Node]:
-        everybody = ring.primaries(partition)
-        limit = self._ordering.request_node_count.of(len(everybody))
-        primaries = list(self._usable(everybody, left_out))
+    def _reading(self, ring: Ring, partition: int, skipped: list[Node]) -> Iterator[Node]:
+        all_primaries = ring.primaries(partition)
+        limit = self._ordering.request_node_count.of(len(all_primaries))
+        primaries = list(self._usable(all_primaries, skipped))
         self._random.shuffle(primaries)
         if self._ordering.key is not None:
             primaries.sort(key=self._ordering.key)
         yield from primaries[:limit]
         # The source of a moving replica has what its destination still lacks.
-        yield from self._usable((Node(node.device, handoff_index=0) for node in _source(ring, partition)), left_out)
-        handoffs = self._usable(self._sorted_handoffs(ring, partition, limit), left_out)
+        yield from self._usable((Node(node.device, handoff_index=0) for node in _source(ring, partition)), skipped)
+        handoffs = self._usable(self._sorted_handoffs(ring, partition, limit), skipped)
         yield from islice(handoffs, max(0, limit - len(primaries)))
 
     def nearest(self, ring: Ring, partition: int) -> list[Node]:
-        """The primaries of which any may be asked first, in no order: what reading() would begin with."""
+        """Returns, in random order, the primaries that reading() could try first."""
         primaries = list(self._usable(ring.primaries(partition), []))
         key = self._ordering.key
         if key is not None and primaries:
@@ -162,24 +173,27 @@ class NodeOrder:
         return primaries
 
     def voting(self, ring: Ring, partition: int) -> list[Node]:
-        """All members, in the order of a read; those that are left out come last. The two that share the seat of a
-        moving replica follow the others, because that seat costs two requests; the source is the first of them."""
-        left_out: list[Node] = []
-        primaries = list(self._usable(ring.members(partition), left_out))
+        """Returns all members in read order, with the error-limited ones last.
+
+        The two members of a shared slot follow the others, because that slot costs two requests. The source comes
+        first.
+        """
+        skipped: list[Node] = []
+        primaries = list(self._usable(ring.members(partition), skipped))
         self._random.shuffle(primaries)
         if self._ordering.key is not None:
             primaries.sort(key=self._ordering.key)
         if (move := ring.moves.get(partition)) is not None:
             primaries.sort(key=lambda node: (node.id in move, node.id == move.destination))
-        return primaries + left_out
+        return primaries + skipped
 
     def lending(self, ring: Ring, partition: int) -> Reading:
-        """The handoffs that a read asks when no primary knows of a name."""
+        """Returns the handoffs that a read tries if no primary has a record of the name."""
         count = len(ring.primaries(partition))
         limit = self._ordering.request_node_count.of(count)
-        left_out: list[Node] = []
-        handoffs = self._usable(self._sorted_handoffs(ring, partition, limit), left_out)
-        return Reading(islice(handoffs, max(0, limit - count)), left_out)
+        skipped: list[Node] = []
+        handoffs = self._usable(self._sorted_handoffs(ring, partition, limit), skipped)
+        return Reading(islice(handoffs, max(0, limit - count)), skipped)
 
     def _sorted_handoffs(self, ring: Ring, partition: int, limit: int) -> Iterator[Node]:
         handoffs = _handoffs(ring, partition)
@@ -189,35 +203,39 @@ class NodeOrder:
             yield from sorted(islice(handoffs, limit), key=self._ordering.key)
 
     def writing(self, ring: Ring, partition: int, *, needs_primaries: bool = False) -> Writing:
-        """With write affinity, local nodes come before remote primaries; replication moves the copies on later.
-        needs_primaries: nobody else has a vote, so that there can be no affinity."""
+        """Returns the replicas for a write.
+
+        With write affinity, local drives come before remote primaries, and replication moves the copies later.
+        needs_primaries disables affinity, for writes in which only primaries count.
+        """
         primaries = list(ring.primaries(partition))
         handoffs = _handoffs(ring, partition)
         if self._ordering.is_local is not None and not needs_primaries:
             primaries, handoffs = self._local_first(primaries, handoffs)
-        left_out: list[Node] = []
-        slots = self._slots(primaries, left_out)
+        skipped: list[Node] = []
+        slots = self._slots(primaries, skipped)
         if partition in ring.moves:
-            slots += self._written_source(ring, partition, left_out)
-        return Writing(slots, self._usable(handoffs, left_out), left_out)
+            slots += self._written_source(ring, partition, skipped)
+        return Writing(slots, self._usable(handoffs, skipped), skipped)
 
-    def _written_source(self, ring: Ring, partition: int, left_out: list[Node]) -> list[Node]:
-        """The source of a moving replica. Under error limiting it is skipped, unless another member is, too."""
-        return [node for node in _source(ring, partition) if left_out or not self._errors.is_limited(node)]
+    def _written_source(self, ring: Ring, partition: int, skipped: list[Node]) -> list[Node]:
+        """Returns the source of a moving replica. If it is error-limited, it is skipped unless another member is
+        too."""
+        return [node for node in _source(ring, partition) if skipped or not self._errors.is_limited(node)]
 
-    def _slots(self, nodes: Iterable[Node], left_out: list[Node]) -> list[Node | None]:
+    def _slots(self, nodes: Iterable[Node], skipped: list[Node]) -> list[Node | None]:
         slots: list[Node | None] = []
         for node in nodes:
             is_limited = self._errors.is_limited(node)
             if is_limited:
-                left_out.append(node)
+                skipped.append(node)
             slots.append(None if is_limited else node)
         return slots
 
-    def _usable(self, nodes: Iterable[Node], left_out: list[Node]) -> Iterator[Node]:
+    def _usable(self, nodes: Iterable[Node], skipped: list[Node]) -> Iterator[Node]:
         for node in nodes:
             if self._errors.is_limited(node):
-                left_out.append(node)
+                skipped.append(node)
             else:
                 yield node
 
@@ -234,27 +252,28 @@ class NodeOrder:
         return order[:wanted], iter(order[wanted:])
 
     def deleting(self, ring: Ring, partition: int) -> Writing:
-        """As writing() without affinity, and extra slots for the handoffs where affinity may have put copies."""
+        """Returns the replicas for a DELETE: the primaries, and extra slots for handoffs that write affinity may have
+        used."""
         primaries = list(ring.primaries(partition))
         handoffs = _handoffs(ring, partition)
-        left_out: list[Node] = []
-        slots = self._slots(primaries, left_out)
+        skipped: list[Node] = []
+        slots = self._slots(primaries, skipped)
         is_local = self._ordering.is_local
         if is_local is not None:
             count = self._ordering.handoff_delete_count
             if count is None:
                 count = len(primaries) - sum(map(is_local, primaries))
             slots += list(islice((node for node in handoffs if is_local(node)), count))
-        slots += self._written_source(ring, partition, left_out)
-        return Writing(slots, self._usable(handoffs, left_out), left_out)
+        slots += self._written_source(ring, partition, skipped)
+        return Writing(slots, self._usable(handoffs, skipped), skipped)
 
 
 def _source(ring: Ring, partition: int) -> tuple[Node, ...]:
-    """The source of the partition's moving replica, if it has one."""
+    """Returns the source of the partition's moving replica, if it has one."""
     return ring.members(partition)[-1:] if partition in ring.moves else ()
 
 
 def _handoffs(ring: Ring, partition: int) -> Iterator[Node]:
-    """Without the source of a moving replica, which is a member. Lazy: few requests need a handoff."""
+    """Yields the handoffs, except the source of a moving replica. This is lazy, because few requests need a handoff."""
     move = ring.moves.get(partition)
     yield from (node for node in ring.handoffs(partition) if move is None or node.id != move.source)

@@ -1,6 +1,7 @@
-"""Containers say in their metadata that objects in them have ACLs of their own: from before the first is written.
+"""Records in a container's metadata that it has objects with their own ACLs, before the first one is written.
 
-Elsewhere nobody looks for one when a container lets a client in to nothing (http/bucket_rules).
+In other containers, authorization does not look for an object ACL when the container grants no access
+(http/bucket_rules.py).
 """
 
 from __future__ import annotations
@@ -27,8 +28,10 @@ _MARK = title(f"x-container-sysmeta-{OBJECT_ACLS}")
 def mark_container(
     services: Services, infos: Infos, environ: Environ, path: ClientPath, info: ContainerInfo
 ) -> Response | None:
-    """Before an object is written, by a client who may. info: of the container. A response when the mark is needed, and
-    could not be made."""
+    """Sets the flag, if necessary, before an authorized object write. Returns an error response if that fails.
+
+    info: The info of the object's container.
+    """
     if _ACL_KEY not in environ:
         return None
     assert path.account is not None and path.container is not None

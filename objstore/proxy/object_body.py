@@ -1,9 +1,9 @@
-"""ObjectBody: an object's bytes on their way from a storage server to the client, through whatever happens to servers.
+"""An object's body on its way from an object server to the client, resumed from another replica after a failure.
 
-It goes out by splice where it can. When the server breaks or stalls in mid-body, the rest comes from another replica
-with the same data (same ETag and data timestamp), by a Range from the byte that was reached; the client notices
-nothing. One thing ends it instead: the first server is still there and says that the object is not, for then it has
-found its copy corrupt, and what the client already has may be wrong. The client is then cut short, never completed.
+The body is spliced where possible. If the server fails or stalls in mid-body, the proxy requests the remaining range
+from another replica with the same ETag and data timestamp, and the client notices nothing. There is one exception. If
+the first server is still up and reports that the object is gone, it has found its copy corrupt, and the bytes already
+sent may be wrong. The proxy then truncates the response instead of completing it.
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ _CONTENT_RANGE = re.compile(r"bytes (\d+)-(\d+)/(\d+)\Z")
 
 
 class BodyLost(DomainError):
-    """The rest of a body cannot be had; the client gets a short answer."""
+    """The rest of a body is unavailable, so the client gets a truncated response."""
 
     def __init__(self, name: str, sent_bytes: int, missing_bytes: int) -> None:
-        super().__init__(f"{name!r}: cut after {sent_bytes} bytes, {missing_bytes} missing")
+        super().__init__(f"{name!r}: truncated after {sent_bytes} bytes, {missing_bytes} missing")
         self.name = name
 
 
 @dataclass(frozen=True, slots=True)
 class Extent:
-    """Bytes start to stop (excluded) of an object: what the client is to get."""
+    """The byte range of the object that the client gets, from `start` up to but excluding `stop`."""
 
     start: int
     stop: int
 
     @classmethod
     def of(cls, status: int, headers: dict[str, str], length: int) -> Extent | None:
-        """Of a response; None when its body is not one run of the object's bytes (multipart)."""
+        """Returns the extent of a response, or None if its body is multipart rather than a single range."""
         if status != HTTPStatus.PARTIAL_CONTENT:
             return cls(0, length)
         matched = _CONTENT_RANGE.match(headers.get("content-range", ""))
@@ -48,11 +48,11 @@ class Extent:
 
 
 Resume = Callable[[Exchange, int, int], "Exchange | None"]
-"""(the broken exchange, first byte, last byte) -> one that continues there, or None when the body must be cut."""
+"""Takes the failed exchange and the first and last byte. Returns an exchange for that range, or None to truncate."""
 
 
 class ObjectBody:
-    """A TransferBody. length: bytes the client expects."""
+    """A TransferBody. length is the number of bytes that the client expects."""
 
     __slots__ = ("_exchange", "_length", "_extent", "_resume", "_stall_s", "_name", "_sent")
 
@@ -99,7 +99,7 @@ class ObjectBody:
         if self._exchange.failure is not None:
             return
         if self._sent == self._length:
-            # The end of a chunked body has to be read before the connection can be used again.
+            # The end of a chunked body must be read before the connection can be reused.
             try:
                 self._exchange.connection.read_some(1, self._stall_s)
             except PeerError:

@@ -1,5 +1,7 @@
-"""Changes: what PUT, POST and DELETE of objects have in common: the request for each replica, and when it may go out.
-See doc/formats/servers.md."""
+"""The logic that PUT, POST and DELETE of objects share: the request for each replica, and its timestamp and order.
+
+See doc/formats/servers.md.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,7 @@ from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHAR
 NO_BODY = ("Content-Length", "0")
 _CLEANS = title(CLEANS_QUEUE)
 _QUEUE_CLEANERS = 2
-"""Requests that enqueue the removal of an old expiry entry."""
+"""The number of requests that remove an old entry from the expiry queue."""
 _SET_HERE = frozenset({
     "X-Delete-At", "Etag", title(POLICY_INDEX),
     "If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range",
@@ -44,8 +46,11 @@ _SET_HERE = frozenset({
 
 
 class Change(NamedTuple):
-    """One request to change an object, admitted and dated. names: account, container and object. expires: when the
-    object is to go, whole seconds."""
+    """An authorized and timestamped request to change an object.
+
+    names: The account, container and object.
+    expires: The object's expiry time, in whole seconds.
+    """
 
     request: Request
     names: tuple[str, str, str]
@@ -58,12 +63,12 @@ class Change(NamedTuple):
 
     @property
     def is_strictly_ordered(self) -> bool:
-        """Whether its date has to be that of its place among the others, and is ours to choose."""
-        return self.place.settings.is_strong and not _is_dictated(self.request)
+        """Whether the proxy chooses the timestamp and must make it reflect the real order of writes."""
+        return self.place.settings.is_strong and not _has_own_timestamp(self.request)
 
 
 class Changes:
-    """One per worker."""
+    """Executes object changes. There is one instance per worker."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -72,33 +77,34 @@ class Changes:
     def carry_out(
         self, change: Change, comparison: Comparison | None, write: Callable[[Turn], Write]
     ) -> tuple[Timestamp, Write] | Response:
-        """write() when it may come; (its date, what came of it), or why it may not."""
+        """Calls write() in the required order. Returns the timestamp and the result, or an error response."""
         request = change.request
         if comparison is not None:
-            return comparison.carry_out(change.stamp if _is_dictated(request) else None, write)
+            return comparison.carry_out(change.stamp if _has_own_timestamp(request) else None, write)
         if change.is_strictly_ordered:
-            return self._once(change, write)
+            return self._write_in_order(change, write)
         return dated(request, self._services.clock, change.stamp, lambda stamp: write(Turn(stamp)))
 
-    def _once(self, change: Change, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
-        """As timestamps.dated, but no reader is to find the write, then another, and then this one again."""
+    def _write_in_order(self, change: Change, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
+        """Retries like write_with_retries(), but ensures that no reader sees this write, then another, then this
+        again."""
         request, stamp = change.request, change.stamp
         for _ in range(ATTEMPTS - 1):
             written = write(Turn(stamp, Order.LAST))
-            raised = later(request, stamp, written.votes, self._services.clock.now())
-            if raised is None:
+            retry_at = later(request, stamp, written.votes, self._services.clock.now())
+            if retry_at is None:
                 return stamp, written
             if is_done_by_quorum(written, request.method):
-                # A majority has it. What it met may never have been answered, and must not show afterwards.
-                again = self.if_unchanged(change, stamp, raised, write)
-                return (raised, again) if again is not None and is_success(again.status) else (stamp, written)
+                # A majority has the write. The conflicting one may be unacknowledged, and must not appear later.
+                again = self.if_unchanged(change, stamp, retry_at, write)
+                return (retry_at, again) if again is not None and is_success(again.status) else (stamp, written)
             if not self.is_withdrawn(change, stamp, written):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-            stamp = raised
+            stamp = retry_at
         return stamp, write(Turn(stamp, Order.LAST))
 
     def is_withdrawn(self, change: Change, stamp: Timestamp, written: Write) -> bool:
-        """Whether nobody has found the write with this date, or will soon (withdrawal.py)."""
+        """Aborts the write. Returns whether no reader has seen it or will (proxy/consistency/write_abort.py)."""
         method, unanswered = change.request.method, written.replicas.unanswered
         done = [reply for reply in written.replies if is_done(method, reply.status)]
         if not (done or unanswered):
@@ -114,8 +120,11 @@ class Changes:
     def if_unchanged(
         self, change: Change, seen: Timestamp, stamp: Timestamp, write: Callable[[Turn], Write]
     ) -> Write | None:
-        """write() with that date, if a majority has nothing later than `seen`. It is to change nothing that a reader
-        finds, but to rule out what a minority has with a date between the two. None where it was not done."""
+        """Calls write() with the timestamp `stamp` if a majority has nothing later than `seen`.
+
+        This changes nothing that a reader sees. It supersedes any write between the two timestamps that only a minority
+        has. Returns None if the write was not applied.
+        """
         promises = Promises(self._services, change.place, self.headers(change), use_replication=change.is_replicated)
         if promises.ask(stamp, Times(seen, seen, True)) is not Outcome.GIVEN:
             return None
@@ -123,14 +132,17 @@ class Changes:
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
     def comparison(self, change: Change) -> Comparison | None:
-        """None for a write without a condition."""
+        """Returns the conditional write for the change, or None if it has no condition."""
         if not is_conditional(change.request):
             return None
         headers = self.headers(change)
         return Comparison(self._services, change.place, change.request, headers, use_replication=change.is_replicated)
 
     def is_listed(self, change: Change, stamp: Timestamp, write: Write, etag: str = "") -> bool:
-        """Whether every later listing has what was written with this timestamp (listed.py). etag: of the body."""
+        """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).
+
+        etag: The ETag of the body, if there is one.
+        """
         services = self._services
         if not services.settings.is_strong:
             return True
@@ -144,7 +156,7 @@ class Changes:
         return is_brought(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 
     def headers(self, change: Change, turn: Turn | None = None) -> Headers:
-        """turn: of the write, where its date is not that of the change."""
+        """Returns the headers of the write. `turn` is the attempt, if its timestamp differs from that of the change."""
         environ = change.request.environ
         turn = turn or Turn(change.stamp)
         found = [
@@ -159,7 +171,7 @@ class Changes:
         return found
 
     def plan(self, change: Change, common: Headers, body: bytes = b"", method: str = "") -> RequestPlan:
-        """One request per replica, each with its share of update targets. method: where it is not the client's."""
+        """Returns a plan of one request per replica, each with its update targets. `method` overrides the client's."""
         place, replicated = change.place, change.is_replicated
         account, container, obj = change.names
         shard = self._shards.shard_for(change.request, *change.names) if change.container.is_sharded else None
@@ -172,13 +184,13 @@ class Changes:
             queue = self._services.expiry_queue.container(change.expires, account, container, obj)
         method = method or change.request.method
 
-        # The expirer says that nobody is to clean up: it does that itself.
-        is_said = _CLEANS in [name for name, _ in common]
+        # The expirer sets this header because it removes the queue entry itself.
+        is_set = _CLEANS in [name for name, _ in common]
 
         def requests(servers: Servers) -> list[BackendRequest]:
             cleaners = serving(servers)[: max(_QUEUE_CLEANERS, quorum_size(len(servers)))]
             found = [
-                [*common, *row] if is_said else [*common, *row, (_CLEANS, "t" if slot in cleaners else "f")]
+                [*common, *row] if is_set else [*common, *row, (_CLEANS, "t" if slot in cleaners else "f")]
                 for slot, row in enumerate(_row_headers(rows.ring, rows.partition, tuple(servers), replicated))
             ]
             if queue is not None:
@@ -188,7 +200,7 @@ class Changes:
         return requests
 
     def _row_place(self, change: Change, shard: str | None) -> tuple[Place, Headers]:
-        """The database that gets the row, and the headers that say so. shard: account/container; None is the root."""
+        """Returns the database that gets the row and the headers that name it. `shard` is None for the root."""
         state = (title(SHARDING_STATE), change.container.sharding_state)
         if shard is None:
             return self._services.container_place(*change.names[:2]), [state]
@@ -203,13 +215,13 @@ class Changes:
 
 @lru_cache(maxsize=1024)
 def _row_headers(ring: Ring, partition: int, servers: tuple[Node | None, ...], replicated: bool) -> list[Headers]:
-    """The container servers that each of these tells of its row. The same for many objects of a container."""
+    """Returns the container update targets of each server. They are the same for many objects of a container."""
     return [
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
         for nodes in deal(ring.members(partition), servers)
     ]
 
 
-def _is_dictated(request: Request) -> bool:
-    """Whether the client, one of our own, says when the write was."""
+def _has_own_timestamp(request: Request) -> bool:
+    """Returns whether an internal client has supplied the timestamp."""
     return request.header("x-timestamp") is not None

@@ -1,4 +1,4 @@
-"""Which storage policy an object request is for."""
+"""Determines the storage policy of an object request."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ _POLICY_FLAG = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 
 
 def object_policy(environ: Environ, info: ContainerInfo) -> int | None:
-    """The index an internal client names, else the container's; None when there is no such container."""
+    """Returns the policy index that an internal client has set, or else the container's; None without a container."""
     named = environ.get(_POLICY_FLAG)
     if named and named.isascii() and named.isdigit():
         return int(named)

@@ -1,7 +1,7 @@
-"""ObjectPuts: the body of a PUT, from the client to every replica. See doc/formats/servers.md.
+"""Transfers the body of an object PUT from the client to every replica. See doc/formats/servers.md.
 
-A body of up to SMALL_PUT_BYTES is read first and goes to each replica together with its head, in one send. Anything
-longer or of unknown length is relayed as it comes (upload.py).
+A body of up to SMALL_PUT_BYTES is read first and sent to each replica together with the request head. A longer body, or
+one of unknown length, is streamed (proxy/write/upload.py).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _ROW_ETAG = title(ROW_ETAG)
 
 
 class ObjectPuts:
-    """One per worker."""
+    """Executes object PUTs. There is one instance per worker."""
 
     def __init__(self, services: Services, deletions: ContainerDeletions, changes: Changes) -> None:
         self._services = services
@@ -43,17 +43,18 @@ class ObjectPuts:
         self._changes = changes
 
     def put(self, change: Change, length: int | None) -> Response:
-        """length: of the body; None where only its end will tell."""
+        """Stores the object. `length` is the size of the body, or None if it is unknown."""
         if length is not None and length <= SMALL_PUT_BYTES:
             return self._put_small(change, length)
         return self._put_large(change, length)
 
     def _put_small(self, change: Change, length: int) -> Response:
         request = change.request
-        comparison = self._changes.comparison(change)
-        if comparison is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
-            # Before the client sends a body that it holds back, and before a filter changes what is there.
-            refused = comparison.look()
+        conditional = self._changes.comparison(change)
+        if conditional is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
+            # Check the condition before the client sends a body after 100 Continue, and before a filter changes the
+            # object.
+            refused = conditional.look()
             if refused is not None:
                 return refused
         body = request.body.read(length) if length else b""
@@ -62,7 +63,7 @@ class ObjectPuts:
             footers = _footers(request, etag)
         except WrongBody:
             return _mismatch(change.stamp)
-        refused = _refused_at_the_end(request)
+        refused = _before_commit(request)
         if refused is not None:
             return refused
         if length:
@@ -70,43 +71,43 @@ class ObjectPuts:
         else:
             framing, sent = ("Transfer-Encoding", "chunked"), b"0\r\n\r\n"
 
-        stamps: list[Timestamp] = []
+        timestamps: list[Timestamp] = []
 
-        def store(turn: Turn) -> Write:
-            stamps.append(turn.stamp)
-            headers = self._changes.headers(change, turn)
+        def store(attempt: Turn) -> Write:
+            timestamps.append(attempt.stamp)
+            headers = self._changes.headers(change, attempt)
             if footers:
                 headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
-            # The ETag makes every server check what arrived before it stores anything.
+            # The ETag makes every server verify the body before storing it.
             headers += [("Etag", etag), framing]
             return self._services.write_object(
                 change.place,
                 self._changes.plan(change, headers, sent),
-                order=turn.order,
+                order=attempt.order,
                 use_replication=change.is_replicated,
             )
 
-        written = self._changes.carry_out(change, comparison, store)
+        written = self._changes.carry_out(change, conditional, store)
         if not isinstance(written, Response):
             return self._stored(change, *written, etag)
-        if stamps:
-            self._doubt(change, max(stamps))
+        if timestamps:
+            self._check_container(change, max(timestamps))
         return written
 
     def _put_large(self, change: Change, length: int | None) -> Response:
-        comparison = self._changes.comparison(change)
-        refused = comparison.look() if comparison is not None else None
+        conditional = self._changes.comparison(change)
+        refused = conditional.look() if conditional is not None else None
         if refused is not None:
             return refused
         change, upload = self._opened(change, length)
         if not upload.is_open:
             return _refusal(upload.write, change.stamp)
         try:
-            return self._relayed(change, length, upload, comparison)
+            return self._relayed(change, length, upload, conditional)
         finally:
             upload.abandon()
 
-    def _relayed(self, change: Change, length: int | None, upload: Upload, comparison: Comparison | None) -> Response:
+    def _relayed(self, change: Change, length: int | None, upload: Upload, conditional: Comparison | None) -> Response:
         if not upload.relay(change.request.body, self._services.cluster.limits.max_file_size, length):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         etag = upload.digest.etag
@@ -114,24 +115,25 @@ class ObjectPuts:
             footers = _footers(change.request, etag)
         except WrongBody:
             return _mismatch(change.stamp)
-        refused = _refused_at_the_end(change.request)
-        if comparison is None and change.is_strictly_ordered:
-            # It follows what was written while its body came: that may have had a condition, or been a POST.
+        refused = _before_commit(change.request)
+        if conditional is None and change.is_strictly_ordered:
+            # Order the PUT after writes made during the upload, which may have been conditional or POSTs.
             ended = self._services.clock.now()
             if ended > change.stamp and upload.date(ended):
                 change = change._replace(stamp=ended)
-        turn = refused or (Turn(change.stamp) if comparison is None else comparison.admit(change.stamp))
-        if isinstance(turn, Response):
-            return turn
-        status = upload.finish({**footers, **dict(turn.headers)}, is_promised=turn.is_promised)
-        if turn.is_promised and status in TOO_LATE:
-            # The body is gone: only the client can send it again.
-            self._doubt(change, change.stamp)
+        attempt = refused or (Turn(change.stamp) if conditional is None else conditional.admit(change.stamp))
+        if isinstance(attempt, Response):
+            return attempt
+        status = upload.finish({**footers, **dict(attempt.headers)}, is_promised=attempt.is_promised)
+        if attempt.is_promised and status in TOO_LATE:
+            # The body is consumed, so only the client can retry.
+            self._check_container(change, change.stamp)
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
         return self._stored(change, change.stamp, upload.write, etag)
 
     def _opened(self, change: Change, length: int | None) -> tuple[Change, Upload]:
-        """An upload for which the servers wait, if they do; with a later timestamp where something later is there."""
+        """Opens an upload, retrying with a later timestamp if a replica has a newer write. The upload can fail to
+        open."""
         services, place = self._services, change.place
         for attempt in range(1, ATTEMPTS + 1):
             boundary = new_boundary()
@@ -152,20 +154,23 @@ class ObjectPuts:
         return change, upload
 
     def _stored(self, change: Change, stamp: Timestamp, write: Write, etag: str) -> Response:
-        """The answer to a PUT whose body has gone out, with this timestamp."""
+        """Returns the response to a PUT whose body has been sent with this timestamp."""
         status = write.status
         if status == HTTPStatus.CREATED:
             is_listed = self._changes.is_listed(change, stamp, write, etag)
-            doubt = self._doubt(change, stamp)
+            doubt = self._check_container(change, stamp)
             if doubt is not None or not is_listed:
                 return failure(doubt or HTTPStatus.SERVICE_UNAVAILABLE)
         elif write.stored or write.replicas.unanswered:
-            self._doubt(change, stamp)
-        return _put_answer(status, etag, stamp)
+            self._check_container(change, stamp)
+        return _put_response(status, etag, stamp)
 
-    def _doubt(self, change: Change, stamp: Timestamp) -> int | None:
-        """As ContainerDeletions.doubt. What was put into a container that is gone is deleted, but nothing later. So is
-        a PUT that has failed: the row of one copy would bring the container back."""
+    def _check_container(self, change: Change, stamp: Timestamp) -> int | None:
+        """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
+
+        Later writes are not affected. A failed PUT is rolled back too, because the row of a single copy would revive
+        the container.
+        """
         account, container, _ = change.names
         doubt = self._deletions.doubt(change.request, account, container)
         if doubt == HTTPStatus.NOT_FOUND:
@@ -176,8 +181,10 @@ class ObjectPuts:
 
 
 def _footers(request: Request, etag: str) -> Mapping[str, str]:
-    """What a filter has stored with the body that came. Raises WrongBody when that is not the one the client meant: its
-    Etag header, quoted or bare, is not the MD5 of it."""
+    """Returns the footers that a filter stores with the body.
+
+    Raises WrongBody if the client's Etag header, quoted or not, is not the MD5 of the body.
+    """
     given = (request.header("etag") or "").strip().strip('"')
     if given and given != etag:
         raise WrongBody(given, etag)
@@ -189,35 +196,35 @@ def _footers(request: Request, etag: str) -> Mapping[str, str]:
     return found if row_etag is None else {**found, _ROW_ETAG: completed(row_etag, etag)}
 
 
-def _refused_at_the_end(request: Request) -> Response | None:
-    """What a filter says now that the body is here, and right."""
-    ask: BeforeCommit | None = request.environ.get(BEFORE_COMMIT)
-    return None if ask is None else ask()
+def _before_commit(request: Request) -> Response | None:
+    """Calls the filters' hook after the body has been received and verified. Returns their error response, if any."""
+    hook: BeforeCommit | None = request.environ.get(BEFORE_COMMIT)
+    return None if hook is None else hook()
 
 
 def _mismatch(stamp: Timestamp) -> Response:
     return page(HTTPStatus.UNPROCESSABLE_ENTITY, headers={"last-modified": stamp.http_date})
 
 
-def _put_answer(status: int, etag: str, stamp: Timestamp) -> Response:
+def _put_response(status: int, etag: str, stamp: Timestamp) -> Response:
     times = {"last-modified": stamp.http_date, CHANGED: stamp.internal}
     if status == HTTPStatus.CREATED:
         return Response(status, {"content-type": HTML, "etag": etag, **times})
     if status == HTTPStatus.CONFLICT:
-        # A newer object is there already: this one was accepted and has been overwritten.
+        # A newer object exists, so this one counts as accepted and overwritten.
         headers = {**times, **({"etag": etag} if etag else {})}
         return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", headers)
     if status == HTTPStatus.UNPROCESSABLE_ENTITY:
-        # The client's body was right when it came here: it was damaged between us and the servers.
+        # The client's body was correct, so it was corrupted between the proxy and the servers.
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
     return failure(status)
 
 
 def _refusal(write: Write, stamp: Timestamp) -> Response:
-    """No body was sent: one replica's precondition speaks for the object, one newer object too."""
+    """Returns the response when no body was sent. One replica's failed precondition or newer object decides for all."""
     statuses = {reply.status for reply in write.replies}
     if HTTPStatus.PRECONDITION_FAILED in statuses:
         return page(HTTPStatus.PRECONDITION_FAILED)
     if HTTPStatus.CONFLICT in statuses:
-        return _put_answer(HTTPStatus.CONFLICT, "", stamp)
+        return _put_response(HTTPStatus.CONFLICT, "", stamp)
     return failure(write.status)

@@ -36,9 +36,9 @@ _WITH_RANGES = frozenset(
     }
 )
 _CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "range"})
-"""An internal client may have named it: object_policy() has read that, and it is said once."""
-_LAST_WORD_S = 0.3
-"""How long a server that broke in mid-body is asked whether it still has the object."""
+"""The headers that are dropped when a body is resumed."""
+_CONFIRM_TIMEOUT_S = 0.3
+"""How long the proxy waits for a server that failed in mid-body to confirm that it still has the object."""
 _BROKEN_READS_AT_MOST = 4
 
 
@@ -68,17 +68,17 @@ class ObjectReads:
         if services.settings.allow_open_expired and is_true(environ.get("HTTP_X_OPEN_EXPIRED")):
             headers.append((title(OPEN_EXPIRED), "true"))
         backend = BackendRequest(request.method, place.path, headers)
-        return self._answer(request, place, backend, f"/{account}/{container}/{obj}")
+        return self._respond(request, place, backend, f"/{account}/{container}/{obj}")
 
-    def _answer(self, request: Request, place: Place, backend: BackendRequest, name: str) -> Response:
+    def _respond(self, request: Request, place: Place, backend: BackendRequest, name: str) -> Response:
         is_newest = is_true(request.environ.get("HTTP_X_NEWEST"))
         replicated = uses_replication(request.environ)
-        settles = SETTLES in request.environ
-        if settles and Settlement(self._services, place, backend.headers, use_replication=replicated).run() is None:
+        resolves = SETTLES in request.environ
+        if resolves and Settlement(self._services, place, backend.headers, use_replication=replicated).run() is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         for _ in range(_BROKEN_READS_AT_MOST):
             read = self._services.read_object(
-                place, backend, is_newest=is_newest, is_agreed=settles, use_replication=replicated
+                place, backend, is_newest=is_newest, is_agreed=resolves, use_replication=replicated
             )
             winner = read.winner
             if winner is None:
@@ -86,7 +86,7 @@ class ObjectReads:
             head = winner.head
             assert head is not None
             headers = answered(head.headers)
-            _as_clients_know(headers, head.status)
+            _adapt_for_client(headers, head.status)
             length = head.length
             if length is not None and length <= SMALL_BODY_BYTES:
                 try:
@@ -113,7 +113,7 @@ _WITH_LENGTH_OF_BODY = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITI
 
 
 def _absent(request: Request, read: Read | AgreedRead | FoundRead) -> Response:
-    """Nobody has it. If-Match asks for something to match: on nothing it fails (RFC 9110, 13.1.1)."""
+    """Returns the response when no replica has the object. If-Match then fails (RFC 9110, section 13.1.1)."""
     status = read.status
     if status == HTTPStatus.NOT_FOUND and request.header("if-match") is not None:
         status = HTTPStatus.PRECONDITION_FAILED
@@ -123,8 +123,8 @@ def _absent(request: Request, read: Read | AgreedRead | FoundRead) -> Response:
     return failure(status, {CHANGED: timestamp} if timestamp else None)
 
 
-def _as_clients_know(headers: dict[str, str], status: int) -> None:
-    """The ETag without quotes; Accept-Ranges where a range makes sense."""
+def _adapt_for_client(headers: dict[str, str], status: int) -> None:
+    """Removes the quotes from the ETag, and adds Accept-Ranges where ranges apply."""
     etag = headers.get("etag")
     if etag is not None and len(etag) > 1 and etag[0] == '"' == etag[-1]:
         headers["etag"] = etag[1:-1]
@@ -135,7 +135,7 @@ def _as_clients_know(headers: dict[str, str], status: int) -> None:
 
 
 class _Resumer:
-    """Finds another replica of exactly the same data for the rest of a body."""
+    """Finds another replica with exactly the same data for the rest of a body."""
 
     def __init__(
         self, services: Services, place: Place, request: BackendRequest, headers: dict[str, str], replicated: bool
@@ -151,7 +151,7 @@ class _Resumer:
     def resume(self, broken: Exchange, first: int, last: int) -> Exchange | None:
         assert broken.failure is not None
         self._services.faults.failed(broken.node, broken.failure)
-        if not self._may_go_on(broken.node):
+        if not self._may_resume(broken.node):
             return None
         self._broken.add(broken.node.id)
         headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
@@ -177,17 +177,17 @@ class _Resumer:
         return None
 
     def _others(self) -> Iterator[Node]:
-        """Nodes that have not broken, in reading order; then those that have: a restarted server is as good as any."""
+        """Yields the replicas in read order, with those that have failed last, because a server may have restarted."""
         nodes = list(self._place.order.reading(self._place.ring, self._place.partition).nodes)
         yield from (node for node in nodes if node.id not in self._broken)
         yield from (node for node in nodes if node.id in self._broken)
 
-    def _may_go_on(self, node: Node) -> bool:
-        """False when the server that broke is alive and no longer has this copy: what it sent cannot be trusted."""
+    def _may_resume(self, node: Node) -> bool:
+        """Returns False if the failed server is up and no longer has this copy, so that its bytes cannot be trusted."""
         headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
         request = BackendRequest("HEAD", self._request.path, headers)
         exchange = self._services.caller.start(node, request, use_replication=self._replicated)
-        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + _LAST_WORD_S):
+        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + _CONFIRM_TIMEOUT_S):
             exchange.discard()
             return True
         head = exchange.head

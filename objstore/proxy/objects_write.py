@@ -1,4 +1,4 @@
-"""PUT, POST and DELETE of objects: who may, and what may be said. See doc/formats/servers.md."""
+"""PUT, POST and DELETE of objects: authorization, validation and execution. See doc/formats/servers.md."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 from objstore.wire.times import timestamp_in
 
 _RESERVED_EXTRA = 64
-"""Characters that a name of the system may have beyond the limit: that of a version is the object's, and a time."""
+"""The characters by which a reserved name may exceed the limit. A version's name is the object's plus a timestamp."""
 _DEFAULT_TYPE = "application/octet-stream"
 _TEXT = "text/plain"
 _SHOWN_AFTER_POST = tuple(
@@ -43,7 +43,7 @@ _SHOWN_AFTER_POST = tuple(
         "symlink-target", "symlink-target-account", "symlink-target-etag", "symloop-extend", "allow-reserved-names",
     )
 )  # fmt: skip
-"""What the filter for links has to know of the object that a POST was about."""
+"""The headers that the symlink filter needs from the response to a POST."""
 
 
 class ObjectWrites:
@@ -55,9 +55,9 @@ class ObjectWrites:
         self._puts = ObjectPuts(services, deletions, self._changes)
 
     def put(self, request: Request, path: ClientPath) -> Response:
-        admitted = self._admitted(request, path)
-        if isinstance(admitted, Response):
-            return admitted
+        authorized = self._authorize(request, path)
+        if isinstance(authorized, Response):
+            return authorized
         limits = self._services.cluster.limits
         length = request.content_length
         if length is None and not request.is_chunked:
@@ -70,53 +70,56 @@ class ObjectWrites:
         refused = self._set_content_type(request, path)
         if refused is not None:
             return refused
-        return self._puts.put(self._change(request, path, *admitted, may_expire=True), length)
+        return self._puts.put(self._change(request, path, *authorized, may_expire=True), length)
 
     def post(self, request: Request, path: ClientPath) -> Response:
-        admitted = self._admitted(request, path)
-        if isinstance(admitted, Response):
-            return admitted
+        authorized = self._authorize(request, path)
+        if isinstance(authorized, Response):
+            return authorized
         check_metadata(
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
-        change = self._change(request, path, *admitted, may_expire=True)
+        change = self._change(request, path, *authorized, may_expire=True)
         opened = []
         if self._services.settings.allow_open_expired and is_true(request.header("x-open-expired")):
             opened = [(title(OPEN_EXPIRED), "true")]
 
-        def describe(turn: Turn) -> Write:
-            plan = self._changes.plan(change, [*self._changes.headers(change, turn), NO_BODY, *opened])
+        def describe(attempt: Turn) -> Write:
+            plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
             return self._services.write_object(
                 change.place,
                 plan,
                 ignores_404_after_success=True,
-                order=turn.order,
+                order=attempt.order,
                 use_replication=change.is_replicated,
             )
 
         written = self._changes.carry_out(change, self._changes.comparison(change), describe)
         if isinstance(written, Response):
             return written
-        stamp, write = written
+        timestamp, write = written
         if write.status == HTTPStatus.NOT_FOUND and write.stored:
-            return self._not_found(change, stamp, write)
+            return self._not_found(change, timestamp, write)
         if write.quorum.is_contested:
             if self._is_gone(change, opened):
-                return self._not_found(change, stamp, write)
+                return self._not_found(change, timestamp, write)
             if change.place.settings.is_strong:
-                # Having been read it is on a majority.
-                written = self._changes.carry_out(change._replace(stamp=stamp), None, describe)
+                # The read has repaired the object, so a majority now has it.
+                written = self._changes.carry_out(change._replace(stamp=timestamp), None, describe)
                 if isinstance(written, Response):
                     return written
-                stamp, write = written
-        if is_success(write.status) and not self._changes.is_listed(change, stamp, write):
+                timestamp, write = written
+        if is_success(write.status) and not self._changes.is_listed(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return write_answer(write, _SHOWN_AFTER_POST)
 
     def _not_found(self, change: Change, stamp: Timestamp, write: Write) -> Response:
-        """The answer to a POST that some have done. Where they have missed the DELETE it would show on the next body,
-        if a clock that is behind dates that before it; so the DELETE gets a date after it. Never over a body that is
-        not known to be deleted: one that is later, or has only expired and may be opened still."""
+        """Returns the response to a POST that got 404 although some replicas applied it.
+
+        If those replicas missed the DELETE, the POST would reappear on a later body whose timestamp comes from a slow
+        clock. The DELETE is therefore repeated with a timestamp after the POST. This is never done over a body that is
+        not known to be deleted: one that is newer, or that has merely expired and can still be opened.
+        """
         if change.is_strictly_ordered and not self._changes.is_withdrawn(change, stamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
@@ -130,8 +133,7 @@ class ObjectWrites:
         return failure(HTTPStatus.NOT_FOUND)
 
     def _is_gone(self, change: Change, opened: Headers) -> bool:
-        """Whether what some replica still has was deleted later, or has expired: as a reader hears it who asks for the
-        newest."""
+        """Returns whether a read of the newest copy finds the object deleted or expired."""
         place = change.place
         read = self._services.read_object(
             place,
@@ -145,24 +147,24 @@ class ObjectWrites:
         return read.status == HTTPStatus.NOT_FOUND
 
     def delete(self, request: Request, path: ClientPath) -> Response:
-        admitted = self._admitted(request, path)
-        if isinstance(admitted, Response):
-            return admitted
-        change = self._change(request, path, *admitted, may_expire=False)
+        authorized = self._authorize(request, path)
+        if isinstance(authorized, Response):
+            return authorized
+        change = self._change(request, path, *authorized, may_expire=False)
         written = self._changes.carry_out(change, self._changes.comparison(change), partial(self._remove, change))
         if isinstance(written, Response):
             return written
-        stamp, write = written
-        if not self._changes.is_listed(change, stamp, write):
+        timestamp, write = written
+        if not self._changes.is_listed(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return write_answer(write)
 
-    def _remove(self, change: Change, turn: Turn) -> Write:
-        plan = self._changes.plan(change, [*self._changes.headers(change, turn), NO_BODY], method="DELETE")
-        return self._services.delete(change.place, plan, order=turn.order, use_replication=change.is_replicated)
+    def _remove(self, change: Change, attempt: Turn) -> Write:
+        plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY], method="DELETE")
+        return self._services.delete(change.place, plan, order=attempt.order, use_replication=change.is_replicated)
 
-    def _admitted(self, request: Request, path: ClientPath) -> tuple[int, ContainerInfo] | Response:
-        """(policy index, the container) when the client may change the object; else the refusal."""
+    def _authorize(self, request: Request, path: ClientPath) -> tuple[int, ContainerInfo] | Response:
+        """Returns the policy index and the container's info if the client may change the object, or else an error."""
         account, container, _ = _names(path)
         if request.method == "PUT":
             info = self._deletions.settled(request, account, container)
@@ -181,19 +183,20 @@ class ObjectWrites:
     def _change(
         self, request: Request, path: ClientPath, index: int, container: ContainerInfo, *, may_expire: bool
     ) -> Change:
-        """Raises BadRequest for a time of expiry that is none."""
-        stamp = timestamp_of(request, self._services.clock)
+        """Builds the change. Raises BadRequest for an invalid expiry time."""
+        timestamp = timestamp_of(request, self._services.clock)
         expires = None
         if may_expire:
-            expires = delete_at(request.header("x-delete-at"), request.header("x-delete-after"), stamp.seconds)
+            expires = delete_at(request.header("x-delete-at"), request.header("x-delete-after"), timestamp.seconds)
             if request.environ.get(NEVER_EXPIRES):
                 expires = None
         place = self._services.object_place(index, *_names(path))
         replicated = uses_replication(request.environ)
-        return Change(request, _names(path), place, index, container, stamp, expires, replicated)
+        return Change(request, _names(path), place, index, container, timestamp, expires, replicated)
 
     def _set_content_type(self, request: Request, path: ClientPath) -> Response | None:
-        """Guess it from the name when none is given; refuse one that only the system may set, and add what it sets."""
+        """Guesses a missing content type from the name, rejects reserved parameters, and appends those of the
+        system."""
         environ = request.environ
         given = environ.get("CONTENT_TYPE", "")
         own = environ.get(CONTENT_TYPE_PARAMETERS, "")

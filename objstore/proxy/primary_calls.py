@@ -1,8 +1,9 @@
-"""PrimaryCalls: questions to several primaries of a partition at once, for reads that a majority has to answer.
+"""Concurrent requests to the members of a partition, for operations that need responses from a majority.
 
-Primaries are asked in the order of a read, each once, until the caller has heard enough; then it may ask one of them
-something else. Who is silent for `concurrency_s` gets company, and has all of `answer_s` where there is nobody else to
-ask. What answers mean is the caller's (agreed_read.py, level_read.py, database_dates.py, withdrawal.py).
+The members are queried in read order, once each, until the caller has enough responses. The caller can then send
+further requests to any of them. After `concurrency_s` without a response, a hedged request goes to the next member; if
+none is left, the slow member gets the whole of `answer_s`. The caller interprets the responses (object_quorum.py,
+database_quorum.py and the modules of proxy/consistency/).
 """
 
 from __future__ import annotations
@@ -28,13 +29,13 @@ from objstore.wire.request import POLICY_INDEX, TRANSACTION
 from objstore.wire.times import SPREAD, TIMES, TO, devices_in
 
 RETRY_S = 600.0
-"""How long a server that does not know TIMES gets a HEAD in its place."""
+"""How long a server that does not support TIMES gets a HEAD instead."""
 _KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(HOLDER))
-_SILENT_FACTOR = 4
+_UNRESPONSIVE_FACTOR = 4
 
 
 class PlainPeers:
-    """Servers that do not know TIMES. One per worker."""
+    """The servers that do not support TIMES. There is one instance per worker."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -49,7 +50,7 @@ class PlainPeers:
 
 @dataclass(frozen=True, slots=True)
 class Means:
-    """What all such reads of a worker work with. timings: None where nobody wants them."""
+    """The dependencies that all such calls of a worker share. timings is None if response times are not recorded."""
 
     caller: Caller
     faults: FaultLog
@@ -58,13 +59,13 @@ class Means:
 
 
 class PrimaryCalls:
-    """request: the client's. how_new: the question to the others."""
+    """The requests of one operation. `request` is the client's; `how_new` is the TIMES request to the other members."""
 
     def __init__(
         self, means: Means, times: ReadTimes, request: BackendRequest, primaries: Sequence[Node], use_replication: bool
     ) -> None:
-        """primaries: all members of the partition, in the order in which they are to be asked."""
-        self._means = means
+        """Takes as `primaries` all members of the partition, in the order in which to query them."""
+        self._context = means
         self._times = times
         self._use_replication = use_replication
         self.request = request
@@ -76,7 +77,7 @@ class PrimaryCalls:
         self.active: list[Exchange] = []
 
     def ask_next(self, request: BackendRequest) -> bool:
-        """Ask the next primary that can be reached; False when there are no more."""
+        """Sends the request to the next reachable member. Returns False if none is left."""
         while self._waiting:
             if self.ask(self._waiting.popleft(), request):
                 return True
@@ -87,31 +88,34 @@ class PrimaryCalls:
             self.ask(self._waiting.popleft(), request)
 
     def ask(self, node: Node, request: BackendRequest) -> bool:
-        if request.method == TIMES and node in self._means.plain:
+        if request.method == TIMES and node in self._context.plain:
             request = request._replace(method="HEAD")
-        exchange = self._means.caller.start(node, request, use_replication=self._use_replication)
+        exchange = self._context.caller.start(node, request, use_replication=self._use_replication)
         if exchange.failure is None:
             self.active.append(exchange)
             return True
-        self._means.faults.failed(node, exchange.failure)
+        self._context.faults.failed(node, exchange.failure)
         return False
 
     def wait(self, until_s: float = math.inf) -> list[Exchange]:
-        """Exchanges that have settled, no longer active: answers, refusals and failures. Who is silent gets company;
-        [] when somebody was given up for it, nobody is active, or the time is over."""
+        """Waits for exchanges to complete or fail, and returns them; they are no longer active.
+
+        Returns [] if no exchange is active, if `until_s` has passed, or after it has hedged or timed out a slow
+        request.
+        """
         if not self.active:
             return []
-        settled = wait_for_some(self.active, min(until_s, self._deadline_s()))
-        for exchange in settled:
+        completed = wait_for_some(self.active, min(until_s, self._deadline_s()))
+        for exchange in completed:
             self.active.remove(exchange)
-            if exchange.head is not None and self._means.timings is not None:
-                self._means.timings.record(exchange.node, green.monotonic() - exchange.started_s)
-        if not settled:
-            self._go_on_without()
-        return settled
+            if exchange.head is not None and self._context.timings is not None:
+                self._context.timings.record(exchange.node, green.monotonic() - exchange.started_s)
+        if not completed:
+            self._hedge_or_time_out()
+        return completed
 
     def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[Node, ResponseHead]]:
-        """As wait, where no body is wanted: who has answered what, without failures and 5xx."""
+        """Waits as wait() does and returns the members with their heads, without bodies, failures and 5xx responses."""
         heads = []
         for exchange in self.wait(until_s):
             if not self.is_unknown(exchange):
@@ -123,44 +127,44 @@ class PrimaryCalls:
         return heads
 
     def is_answered(self, exchange: Exchange) -> bool:
-        """False for a failure or a 5xx, which the node is held to account for."""
+        """Returns False for a failure or a 5xx response, and counts that against the replica."""
         if exchange.head is None:
             assert exchange.failure is not None
-            self._means.faults.failed(exchange.node, exchange.failure)
+            self._context.faults.failed(exchange.node, exchange.failure)
             return False
         if exchange.head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._means.faults.refused(exchange.node, exchange.head.status)
+            self._context.faults.refused(exchange.node, exchange.head.status)
             self.let_go(exchange)
             return False
         return True
 
     def is_unknown(self, exchange: Exchange) -> bool:
-        """Whether the server does not know TIMES; it is remembered."""
+        """Returns whether the server has rejected TIMES as unsupported, and remembers it if so."""
         head = exchange.head
         if exchange.request.method != TIMES or head is None or head.status != HTTPStatus.METHOD_NOT_ALLOWED:
             return False
-        self._means.plain.add(exchange.node)
+        self._context.plain.add(exchange.node)
         self.let_go(exchange)
         return True
 
     def spread(self, holder: int, lacking: Sequence[int]) -> list[int]:
-        """Have one primary bring what it has to others; those that have it now."""
+        """Has one member push its data to others. Returns the members that now have the data."""
         return self.spread_from(self.nodes[holder], lacking)
 
     def spread_from(self, holder: Node, lacking: Sequence[int]) -> list[int]:
-        """As spread, by any node."""
+        """Has any replica, even a handoff, push its data to these members. Returns those that now have the data."""
         ids = {self.nodes[primary].id: primary for primary in lacking}
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
         request = self.how_new._replace(method=SPREAD, headers=headers)
-        exchange = self._means.caller.start(holder, request, use_replication=self._use_replication)
+        exchange = self._context.caller.start(holder, request, use_replication=self._use_replication)
         if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + self._times.answer_s):
-            exchange.fail(PeerTimedOut(f"no answer to {SPREAD}"))
+            exchange.fail(PeerTimedOut(f"no response to {SPREAD}"))
         if not self.is_answered(exchange):
             return []
         assert exchange.head is not None
-        level = [ids[each] for each in devices_in(exchange.head.headers.get(TO)) if each in ids]
+        repaired = [ids[each] for each in devices_in(exchange.head.headers.get(TO)) if each in ids]
         self.let_go(exchange)
-        return level
+        return repaired
 
     def close(self) -> None:
         for exchange in self.active:
@@ -173,24 +177,24 @@ class PrimaryCalls:
     def _deadline_s(self) -> float:
         if self._waiting and self._times.concurrency_s is not None:
             return green.monotonic() + self._times.concurrency_s
-        return min(exchange.started_s + self._patience_s(exchange) for exchange in self.active)
+        return min(exchange.started_s + self._timeout_s(exchange) for exchange in self.active)
 
-    def _patience_s(self, exchange: Exchange) -> float:
-        """Who has not even said that it is there, since others waited for it in vain, is not waited for long."""
+    def _timeout_s(self, exchange: Exchange) -> float:
+        """Returns the timeout of an exchange. It is shorter for a server that is known to be unresponsive."""
         concurrency_s = self._times.concurrency_s
-        if concurrency_s is not None and self._means.faults.is_silent(exchange.node):
-            return min(_SILENT_FACTOR * concurrency_s, self._times.answer_s)
+        if concurrency_s is not None and self._context.faults.is_silent(exchange.node):
+            return min(_UNRESPONSIVE_FACTOR * concurrency_s, self._times.answer_s)
         return self._times.answer_s
 
-    def _go_on_without(self) -> None:
+    def _hedge_or_time_out(self) -> None:
         if self._waiting and self._times.concurrency_s is not None:
             for exchange in self.active:
-                self._means.faults.silent(exchange.node)
+                self._context.faults.silent(exchange.node)
             self.ask_next(self.how_new)
             return
         now_s = green.monotonic()
         for exchange in list(self.active):
-            if exchange.started_s + self._patience_s(exchange) <= now_s:
+            if exchange.started_s + self._timeout_s(exchange) <= now_s:
                 self.active.remove(exchange)
-                exchange.fail(PeerTimedOut(f"no answer to {exchange.request.method}"))
-                self._means.faults.failed(exchange.node, exchange.failure or PeerTimedOut("no answer"))
+                exchange.fail(PeerTimedOut(f"no response to {exchange.request.method}"))
+                self._context.faults.failed(exchange.node, exchange.failure or PeerTimedOut("no response"))

@@ -1,4 +1,4 @@
-"""Promises of an object's primaries that nothing comes before a write: by a majority, or none (wire/promise.py)."""
+"""The promise phase of a conditional write: a majority of primaries promises, or none (wire/consistency/promise.py)."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ from objstore.wire.promise import PROMISE, Unkept, plain_headers, question, with
 from objstore.wire.times import Times
 
 PATIENCE_S = 2.0
-"""How long servers may take; storage/promises.py allows for a little more."""
+"""How long servers may take to promise. storage/promises.py allows for slightly more."""
 
 
 class Outcome(Enum):
-    GIVEN = "by a majority"
-    REFUSED = "the object has changed, or another write was promised that first"
-    UNKNOWN = "somebody knows no promises"
-    NO_QUORUM = "no majority answers"
+    GIVEN = "a majority has promised"
+    REFUSED = "the object has changed, or another write holds the promise"
+    UNKNOWN = "a server does not support promises"
+    NO_QUORUM = "no majority has responded"
 
 
 class Promises:
-    """Of one object. headers: of any request about it."""
+    """Requests and releases promises for one object. `headers` are those of any request for the object."""
 
     def __init__(
         self, services: Services, place: Place, headers: Sequence[tuple[str, str]], *, use_replication: bool
@@ -40,39 +40,41 @@ class Promises:
         self._use_replication = use_replication
         self.given: list[Node] = []
         self.unsettled = ZERO
-        """The date of the latest write that those who gave them had promised before, and that may still show."""
+        """The timestamp of the latest in-doubt write that the promising servers had promised earlier."""
 
     def ask(self, stamp: Timestamp, seen: Times) -> Outcome:
-        """For a write with that timestamp, to an object that is as it was seen. What is given without a majority is
-        withdrawn."""
-        primaries = self._place.members
-        seats = seats_of(primaries)
-        needed = seats.majority
-        asked = self._start(primaries, question(stamp, seen))
+        """Requests promises for a write with this timestamp, provided that the object is still as `seen`.
+
+        Promises that do not add up to a majority are released.
+        """
+        members = self._place.members
+        slots = seats_of(members)
+        needed = slots.majority
+        pending = self._start(members, question(stamp, seen))
         deadline_s = green.monotonic() + PATIENCE_S
         statuses: list[int] = []
-        self.given, self.unsettled, voters = [], ZERO, Voters(seats)
-        while asked and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
-            settled = wait_for_some(asked, deadline_s)
-            if not settled:
+        self.given, self.unsettled, in_sync = [], ZERO, Voters(slots)
+        while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
+            completed = wait_for_some(pending, deadline_s)
+            if not completed:
                 break
-            for exchange in settled:
-                asked.remove(exchange)
+            for exchange in completed:
+                pending.remove(exchange)
                 status = self._status_of(exchange)
                 statuses.append(status)
                 if exchange.head is not None and is_success(status):
                     self.given.append(exchange.node)
                     earlier = [each.stamp for each in Unkept.all_in(exchange.head.headers) if each.is_open(seen)]
                     self.unsettled = max([self.unsettled, *earlier])
-                    voters.record(exchange.node, exchange.head.headers)
-            if len(voters.seats) == needed:
-                # Who promises a little later will have the write, too.
+                    in_sync.record(exchange.node, exchange.head.headers)
+            if len(in_sync.seats) == needed:
+                # Wait briefly for the rest: a server that promises a little later will store the write too.
                 deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
-        for exchange in asked:
-            self._services.faults.failed(exchange.node, PeerTimedOut(f"no answer to {PROMISE}"))
+        for exchange in pending:
+            self._services.faults.failed(exchange.node, PeerTimedOut(f"no response to {PROMISE}"))
             exchange.discard()
-        # Who may have forgotten what it promised before does not count, unless nobody is left who could remember more.
-        is_given = len(voters.seats) >= needed or len(self.given) == len(primaries)
+        # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
+        is_given = len(in_sync.seats) >= needed or len(self.given) == len(members)
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return Outcome.GIVEN
         self.withdraw(stamp, self.given)
@@ -81,14 +83,15 @@ class Promises:
         return Outcome.REFUSED if HTTPStatus.CONFLICT in statuses else Outcome.NO_QUORUM
 
     def withdraw(self, stamp: Timestamp, nodes: Sequence[Node]) -> None:
-        """That write will not come. A server that does not hear of it waits until its promise is over."""
-        asked = self._start(nodes, withdrawal(stamp))
+        """Releases the promises for a write that will not be sent. A server that misses this lets its promise
+        expire."""
+        pending = self._start(nodes, withdrawal(stamp))
         deadline_s = green.monotonic() + self._place.settings.post_quorum_timeout
-        while asked and (settled := wait_for_some(asked, deadline_s)):
-            for exchange in settled:
-                asked.remove(exchange)
+        while pending and (completed := wait_for_some(pending, deadline_s)):
+            for exchange in completed:
+                pending.remove(exchange)
                 self._status_of(exchange)
-        for exchange in asked:
+        for exchange in pending:
             exchange.discard()
 
     def _start(self, nodes: Sequence[Node], own: Sequence[tuple[str, str]]) -> list[Exchange]:
@@ -97,7 +100,7 @@ class Promises:
         return [caller.start(node, request, use_replication=self._use_replication) for node in nodes]
 
     def _status_of(self, exchange: Exchange) -> int:
-        """The status; 503 of who does not answer."""
+        """Returns the status of the response, or 503 if there was none."""
         if exchange.head is None:
             assert exchange.failure is not None
             self._services.faults.failed(exchange.node, exchange.failure)

@@ -1,8 +1,8 @@
-"""A read of one replica out of many: the first good answer wins, and a slow node costs the client nothing.
+"""A read from one of several replicas: the first usable response wins, so a slow replica does not delay the client.
 
-Nodes are asked in order. The next one is asked when one fails or knows nothing, and also, with concurrent gets, when
-nobody has answered for `concurrency_s`; nobody is given up for being slow until `answer_s`. ReadPlan decides. The
-winner's connection is handed over with its body unread.
+The replicas are queried in order. The proxy moves on to the next when one fails or has no record of the name. With
+concurrent_gets it also sends a hedged request after `concurrency_s` without a response. A slow request is abandoned
+only after `answer_s`. ReadPlan picks the winner, whose connection is handed over with the body unread.
 """
 
 from __future__ import annotations
@@ -22,7 +22,12 @@ from objstore.runtime import green
 
 @dataclass(frozen=True, slots=True)
 class ReadTimes:
-    """Seconds: for a node's answer, before the next is asked too (None: never), and for stragglers nobody needs."""
+    """The timeouts of a read, in seconds.
+
+    answer_s: The time that a replica has to respond.
+    concurrency_s: The delay before a hedged request; None disables hedging.
+    straggler_s: The wait for responses that are no longer needed.
+    """
 
     answer_s: float
     concurrency_s: float | None
@@ -30,7 +35,7 @@ class ReadTimes:
 
 
 class Read:
-    """run() once; then `winner` (its head is final, its body unread), or `status` and `last_head`."""
+    """One read. After run(), the result is `winner` (its head is final, its body unread), or `status` and `heads`."""
 
     def __init__(
         self,
@@ -56,41 +61,41 @@ class Read:
 
     @property
     def status(self) -> int:
-        """The final status; of the winner when there is one."""
+        """The final status, which is the winner's if there is one."""
         if self.winner is not None:
             assert self.winner.head is not None
             return self.winner.head.status
         return self.plan.final()
 
     def run(self, whom: Reading, at_once: int = 1) -> Exchange | None:
-        """at_once: nodes asked from the start; all primaries when the newest is wanted."""
-        self._ask(whom.nodes, at_once)
+        """Runs the read. at_once is the number of initial requests: all primaries if the newest copy is wanted."""
+        self._query(whom.nodes, at_once)
         if self.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._ask(iter(whom.doubtful), at_once)
+            self._query(iter(whom.doubtful), at_once)
         return self.winner
 
-    def _ask(self, nodes: Iterator[Node], at_once: int) -> None:
+    def _query(self, nodes: Iterator[Node], at_once: int) -> None:
         has_more = True
         for _ in range(at_once):
-            has_more = has_more and self._ask_next(nodes)
+            has_more = has_more and self._query_next(nodes)
         try:
             while self._active or has_more:
                 if self.plan.is_over:
                     break
                 if not self._active:
-                    has_more = self._ask_next(nodes)
+                    has_more = self._query_next(nodes)
                     continue
-                settled = wait_for_some(self._active, self._deadline_s(has_more))
-                for exchange in settled:
+                completed = wait_for_some(self._active, self._deadline_s(has_more))
+                for exchange in completed:
                     self._active.remove(exchange)
-                    self._take(exchange, is_alone=len(settled) == 1 and not self._active)
+                    self._record(exchange, is_alone=len(completed) == 1 and not self._active)
                     if not self.plan.is_over and has_more and (self.winner is None or exchange.head is None):
-                        has_more = self._ask_next(nodes)
-                if not settled:
+                        has_more = self._query_next(nodes)
+                if not completed:
                     if has_more and self._times.concurrency_s is not None:
-                        self._note_silent(self._times.concurrency_s)
-                        has_more = self._ask_next(nodes)
-                    elif not self._drop_silent():
+                        self._mark_unresponsive(self._times.concurrency_s)
+                        has_more = self._query_next(nodes)
+                    elif not self._drop_timed_out():
                         break
         finally:
             for exchange in self._active:
@@ -102,12 +107,12 @@ class Read:
         if has_more and self._times.concurrency_s is not None:
             return now_s + self._times.concurrency_s
         if self.winner is not None or self.plan.final() < HTTPStatus.INTERNAL_SERVER_ERROR:
-            # The answer is known but for stragglers: they get a moment, not the whole timeout.
+            # The result is known, so stragglers get a short wait rather than the whole timeout.
             return now_s + self._times.straggler_s
         return min(exchange.started_s for exchange in self._active) + self._times.answer_s
 
-    def _ask_next(self, nodes: Iterator[Node]) -> bool:
-        """Ask the next node that can be reached; False when there are no more."""
+    def _query_next(self, nodes: Iterator[Node]) -> bool:
+        """Sends the request to the next reachable replica. Returns False if none is left."""
         for node in nodes:
             exchange = self._caller.start(node, self._request, use_replication=self._use_replication)
             if exchange.failure is None:
@@ -117,8 +122,8 @@ class Read:
             self.plan.fail(node.index is None)
         return False
 
-    def _take(self, exchange: Exchange, *, is_alone: bool) -> None:
-        """is_alone: nobody else has been asked and may answer, too."""
+    def _record(self, exchange: Exchange, *, is_alone: bool) -> None:
+        """Records a completed exchange. is_alone is true if no other request is outstanding."""
         node, head = exchange.node, exchange.head
         is_handoff = node.index is None
         if head is None:
@@ -149,25 +154,25 @@ class Read:
         if exchange is not None and exchange.head is not None:
             exchange.let_go(self._times.straggler_s)
 
-    def _note_silent(self, patience_s: float) -> None:
-        """Other requests need not wait for those that we have waited for."""
-        since_s = green.monotonic() - patience_s
+    def _mark_unresponsive(self, timeout_s: float) -> None:
+        """Marks the slow replicas as unresponsive, so that other requests do not wait for them."""
+        since_s = green.monotonic() - timeout_s
         for exchange in self._active:
             if exchange.started_s <= since_s:
                 self._faults.silent(exchange.node)
 
-    def _drop_silent(self) -> bool:
-        """Give up who has had its time; False when the answer is known, so that the rest is not needed."""
+    def _drop_timed_out(self) -> bool:
+        """Fails the requests that have timed out. Returns False if the result is known without the others."""
         if self.winner is not None or self.plan.final() < HTTPStatus.INTERNAL_SERVER_ERROR:
             for exchange in self._active:
-                self._faults.failed(exchange.node, PeerTimedOut(f"no answer to {exchange.request.method}"))
+                self._faults.failed(exchange.node, PeerTimedOut(f"no response to {exchange.request.method}"))
             return False
         now_s = green.monotonic()
         for exchange in list(self._active):
-            # The sum that the deadline was, to the bit: (a + b) - b may be less than a, and nobody would be overdue.
+            # Use exactly the sum that the deadline used: in floating point, (a + b) - b can be less than a.
             if exchange.started_s + self._times.answer_s <= now_s:
                 self._active.remove(exchange)
-                exchange.fail(PeerTimedOut(f"no answer to {exchange.request.method}"))
-                self._faults.failed(exchange.node, exchange.failure or PeerTimedOut("no answer"))
+                exchange.fail(PeerTimedOut(f"no response to {exchange.request.method}"))
+                self._faults.failed(exchange.node, exchange.failure or PeerTimedOut("no response"))
                 self.plan.fail(exchange.node.index is None)
         return True

@@ -1,12 +1,13 @@
-"""ReadPlan: which answer of many replicas a client gets, and when to stop asking. Pure.
+"""The rules that pick a read's response from those of several replicas, and decide when to stop querying. Pure.
 
-One node is asked after the other (or several at once); every answer goes through consider(). The rules:
-- the first 200, 206, 304, 412 or 416 of a replica that has the thing wins, unless the newest is asked for: then all
-  primaries are heard and the newest timestamp wins;
-- an answer older than the newest 404 that carries a timestamp is of a copy that should have been deleted: it loses;
-- a 404 without a timestamp says "I know nothing": from a handoff it does not count at all, and up to
-  `forgiven` primaries may say so (a rebalance has just moved the partition there) without their vote counting;
-- nobody has it: the answer with a quorum of the primaries' votes, else 503.
+The replicas are queried in turn or concurrently, and every response goes through consider().
+
+- The first 200, 206, 304, 412 or 416 from a replica that has a copy wins. If the newest copy is requested, all
+  primaries are queried and the newest timestamp wins.
+- A response older than the newest 404 with a timestamp loses, because that copy should have been deleted.
+- A 404 without a timestamp means that the replica has no record of the name. It never counts from a handoff. It also
+  does not count from up to `forgiven` primaries, to which a rebalance may just have moved the partition.
+- If no replica has a copy, the result is the status of a quorum of the primaries, or else 503.
 """
 
 from __future__ import annotations
@@ -28,7 +29,11 @@ _DEFINITE = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.REQUESTED_RANGE_NOT_S
 
 
 class Answer(NamedTuple):
-    """What a replica said. timestamp: of its data, or of its tombstone; touched: of its metadata. ZERO: not known."""
+    """A replica's response.
+
+    timestamp: The timestamp of its data or its tombstone; ZERO if unknown.
+    touched: The timestamp of its metadata; ZERO if unknown.
+    """
 
     status: int
     timestamp: Timestamp
@@ -38,10 +43,10 @@ class Answer(NamedTuple):
 
     @classmethod
     def of(cls, status: int, headers: Mapping[str, str], is_handoff: bool) -> Answer:
-        # A 412 of a replica without a copy says nothing about the others; one with a copy names its ETag.
+        # A 412 from a replica without a copy says nothing about the others. A replica with a copy includes its ETag.
         has_copy = is_success(status) or status in _DEFINITE or (status == 412 and "etag" in headers)
         if not has_copy:
-            # A container says, too, when it was made; what counts is when it was deleted.
+            # A container also reports when it was created, but only the time of deletion matters here.
             return cls(status, _first(headers, _GONE_TIMESTAMPS), is_handoff, False)
         return cls(status, _first(headers, _DATA_TIMESTAMPS), is_handoff, True, _first(headers, _TOUCHED_TIMESTAMPS))
 
@@ -50,75 +55,77 @@ class Answer(NamedTuple):
 
 
 class ReadPlan:
-    """One read. Ask nodes until is_over; then `best` is the index of the winning answer, or final() the status."""
+    """The state of one read. Query replicas until is_over; `best` is then the winner's index, or final() the status."""
 
     def __init__(self, primary_count: int, *, answers_required: int = 1, forgiven: int = 0) -> None:
-        """answers_required: of primaries, before a copy wins: 1 takes the first, primary_count the newest."""
+        """Takes the number of primaries that must respond before a copy wins: 1 for the first, all for the newest."""
         self._primary_count = primary_count
         self._required = answers_required
         self._forgiven = forgiven
-        self._answers: list[Answer] = []
+        self._responses: list[Answer] = []
         self._deleted_at = ZERO
-        self._primaries_answered = 0
+        self._primaries_responded = 0
         self._primaries_failed = 0
         self.best: int | None = None
 
     def consider(self, answer: Answer) -> bool:
-        """Take an answer in; True when it is the best so far. Its index is the number of answers before it."""
-        index = len(self._answers)
-        self._answers.append(answer)
+        """Records a response and returns True if it is the best so far. Responses are indexed in order of arrival."""
+        index = len(self._responses)
+        self._responses.append(answer)
         if not answer.is_handoff:
-            self._primaries_answered += 1
+            self._primaries_responded += 1
         if answer.status == HTTPStatus.NOT_FOUND and answer.timestamp > self._deleted_at:
             self._deleted_at = answer.timestamp
-            if self.best is not None and self._answers[self.best].timestamp < answer.timestamp:
+            if self.best is not None and self._responses[self.best].timestamp < answer.timestamp:
                 self.best = None
         if not answer.has_copy or answer.timestamp < self._deleted_at:
             return False
-        if self.best is None or answer.is_newer_than(self._answers[self.best]):
+        if self.best is None or answer.is_newer_than(self._responses[self.best]):
             self.best = index
             return True
         return False
 
     def accept(self, status: int, is_handoff: bool) -> bool:
-        """consider(), for the only answer of a read that wants no other: timestamps that are compared with nothing need
-        not be parsed. False: nothing was taken in, consider() has to."""
-        if self._answers or self._required != 1 or not (is_success(status) or status in _DEFINITE):
+        """Accepts the only response of a read that needs no other, without parsing its timestamps.
+
+        Returns False if the response was not recorded, in which case the caller must pass it to consider().
+        """
+        if self._responses or self._required != 1 or not (is_success(status) or status in _DEFINITE):
             return False
-        self._answers.append(Answer(status, ZERO, is_handoff, True))
-        self._primaries_answered += not is_handoff
+        self._responses.append(Answer(status, ZERO, is_handoff, True))
+        self._primaries_responded += not is_handoff
         self.best = 0
         return True
 
     def fail(self, is_handoff: bool) -> None:
-        """A node that gave no answer, or one that means nothing (5xx)."""
+        """Records a replica that did not respond or returned 5xx."""
         if not is_handoff:
             self._primaries_failed += 1
 
     @property
     def is_over(self) -> bool:
-        """Whether the client can be answered now: nobody else needs to be asked."""
+        """Whether the result is known, so that no further replica has to be queried."""
         if self.best is None:
             return False
-        if self._primaries_answered + self._primaries_failed >= self._primary_count:
+        if self._primaries_responded + self._primaries_failed >= self._primary_count:
             return True
-        return self._required == 1 or self._primaries_answered >= self._required
+        return self._required == 1 or self._primaries_responded >= self._required
 
     def final(self) -> int:
-        """The status when everybody was asked and nobody had a usable copy."""
-        votes: dict[int, int] = {}
+        """Returns the status when all replicas have been queried and none had a usable copy."""
+        counts: dict[int, int] = {}
         forgiven = self._forgiven
-        for answer in self._answers:
-            knows_nothing = answer.status == HTTPStatus.NOT_FOUND and not answer.timestamp.is_set()
-            if knows_nothing and answer.is_handoff:
+        for response in self._responses:
+            has_no_record = response.status == HTTPStatus.NOT_FOUND and not response.timestamp.is_set()
+            if has_no_record and response.is_handoff:
                 continue
-            if knows_nothing and forgiven and self._primary_count > forgiven:
+            if has_no_record and forgiven and self._primary_count > forgiven:
                 forgiven -= 1
                 continue
-            status = HTTPStatus.NOT_FOUND if answer.has_copy else answer.status
-            votes[status] = votes.get(status, 0) + 1
+            status = HTTPStatus.NOT_FOUND if response.has_copy else response.status
+            counts[status] = counts.get(status, 0) + 1
         needed = quorum_size(self._primary_count)
-        winners = [status for status, count in votes.items() if count >= needed and status < 500]
+        winners = [status for status, count in counts.items() if count >= needed and status < 500]
         return max(winners) if winners else HTTPStatus.SERVICE_UNAVAILABLE
 
 

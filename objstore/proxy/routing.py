@@ -1,10 +1,10 @@
-"""Routing: what a request is for, from its path alone, before anything is asked of anybody.
+"""Determines the target of a request from its path alone, before any backend request.
 
     /info                         discovery
     /v1/account[/container[/object]]
-    anything else                 404, 412 or 400, as Swift's clients know it
+    anything else                 404, 412 or 400, as Swift clients expect
 
-Names are parsed once (http.environ.client_path_of) and measured here.
+Names are parsed once (http.environ.client_path_of), and the account name's length is checked here.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ from objstore.http.status import HTTPStatus
 METHODS = "GET, PUT, OPTIONS, POST, HEAD, DELETE"
 """The Allow header of everything under an account."""
 SERVER_PATHS = ("/", "*")
-"""What OPTIONS names to ask about the server itself (RFC 9110, section 9.3.7)."""
+"""The targets with which OPTIONS refers to the server itself (RFC 9110, section 9.3.7)."""
 _NO_ROUTE = {NO_ROUTE: "true"}
 _RESERVED_FLAG = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a path leads nowhere."""
+    """The error response for a path that has no route."""
 
     response: Response
 
 
 def route(environ: Environ, limits: Limits) -> ClientPath | Refusal:
-    """The names of a request, at least an account; or why there are none."""
+    """Returns the names in the request's path, which include at least an account, or a RoutingFailure."""
     try:
         path = client_path_of(environ)
     except InvalidName as error:
@@ -57,7 +57,7 @@ def route(environ: Environ, limits: Limits) -> ClientPath | Refusal:
 
 
 def _reserved_is_allowed(environ: Environ, path: ClientPath) -> bool:
-    """Names of the system begin with NUL, container and object together, and only filters may say them."""
+    """Returns whether the path may contain NUL. Only filters may use reserved names, for container and object alike."""
     if not is_true(environ.get(_RESERVED_FLAG)):
         return False
     names = [name for name in (path.account, path.container, path.obj) if name is not None]

@@ -1,8 +1,8 @@
-"""Services: what every handler of the proxy works with. One per worker; made before the fork, opened by first use.
+"""The dependencies that every handler of the proxy uses: rings, policies, replica order, error limiting and the clock.
 
-rings and policies of the cluster, who is reachable, how nodes are ordered for each policy, and the clock. Handlers
-build a request and say which ring and partition; everything about nodes, handoffs, votes and timeouts is in here and
-in the modules it hands the request to.
+Each worker has one instance, which is created before the fork and opens its connections on first use. A handler builds
+a request and names a ring location. This module, and those that it delegates to, deal with replicas, handoffs, quorums
+and timeouts.
 """
 
 from __future__ import annotations
@@ -46,12 +46,12 @@ from objstore.wire.object_read import CHANGED
 from objstore.wire.promise import Order
 from objstore.wire.times import TIMES, WANTS_DIGEST, timestamp_in
 
-_PLACES_REMEMBERED = 1024
+_LOCATIONS_CACHED = 1024
 REPLICATION_FLAG = "HTTP_X_BACKEND_USE_REPLICATION_NETWORK"
 
 
 class RingFile(Protocol):
-    """A ring that may be replaced while we run (ring.reload.ReloadingRing)."""
+    """A ring that can be replaced at run time (ring.reload.ReloadingRing)."""
 
     @property
     def current(self) -> Ring: ...
@@ -65,7 +65,7 @@ class Rings:
 
 
 class Place(NamedTuple):
-    """Where a name lives: its ring, its partition, and how its nodes are ordered. path: /partition/names, quoted."""
+    """The ring, partition and replica order of a name. `path` is /partition/names, percent-encoded."""
 
     ring: Ring
     partition: int
@@ -79,11 +79,11 @@ class Place(NamedTuple):
 
     @property
     def members(self) -> Sequence[Node]:
-        """The primaries, and the source of a moving replica (seats.py)."""
+        """The primaries, and the source of a moving replica (consistency/joint_quorum.py)."""
         return self.ring.members(self.partition)
 
     def writing(self, *, is_strong: bool = False) -> Writing:
-        """Who gets a write. is_strong: whatever the policy."""
+        """Returns the replicas for a write. is_strong forces strong consistency regardless of the policy."""
         return self.order.writing(self.ring, self.partition, needs_primaries=is_strong or self.settings.is_strong)
 
 
@@ -100,8 +100,11 @@ class Services:
         logger: logging.Logger,
         finder: Finder | None = None,
     ) -> None:
-        """policy_settings: by policy index, for those that have a section of their own. finder: who answers for
-        nodes, where that can be."""
+        """Builds the services.
+
+        policy_settings: The settings of the policies that have their own section, by index.
+        finder: The reader of this node's drives, if local reads are possible.
+        """
         self.cluster = cluster
         self.settings = settings
         self.policy_settings = policy_settings
@@ -110,7 +113,7 @@ class Services:
         self.generations = generations
         self.logger = logger
         self.holder_headers: Sequence[tuple[str, str]] = ()
-        """Of requests that read or change what proxies keep of accounts and containers (wire/lease.py)."""
+        """The headers of requests that read or change leased info (wire/consistency/lease.py)."""
         if settings.is_strong:
             self.holder_headers = [(title(HOLDER), str(generations.id))]
         self.expiry_queue = ExpiryQueue(
@@ -123,13 +126,13 @@ class Services:
             settings.error_suppression_limit, settings.error_suppression_interval, clock, UnresponsiveServers()
         )
         self.faults = FaultLog(self._errors, logger)
-        self._means = Means(self.caller, self.faults, PlainPeers(clock))
-        self._timed_means = replace(self._means, timings=self.timings)
+        self._call_context = Means(self.caller, self.faults, PlainPeers(clock))
+        self._timed_call_context = replace(self._call_context, timings=self.timings)
         self._order = self._ordered(settings)
         self._container_places: dict[tuple[str, str], Place] = {}
         self._named: dict[tuple[bool, int], Set[int]] = {}
-        """Partitions of containers whose servers go by another ring: who is a primary by that."""
-        # By identity: all settings live as long as this does.
+        """For partitions whose servers use a different ring, the IDs of the primaries in that ring."""
+        # The key is the object's identity, which is safe because the settings live as long as this object.
         self._read_times = {id(own): _read_times(own) for own in (settings, *policy_settings.values())}
         self._orders = {index: self._ordered(own) for index, own in policy_settings.items()}
 
@@ -140,7 +143,7 @@ class Services:
         elif settings.sorting_method == "affinity":
             key = settings.read_affinity.priority()
         elif self._finder is not None:
-            key = _here_first(self._finder)
+            key = _local_first(self._finder)
         ordering = Ordering(
             settings.request_node_count,
             key,
@@ -148,10 +151,10 @@ class Services:
             settings.write_affinity_node_count,
             settings.write_affinity_handoff_delete_count,
         )
-        # The module, not an instance: its generator is seeded again in every forked worker.
+        # Use the module rather than an instance, because its generator is reseeded in every forked worker.
         return NodeOrder(ordering, self._errors, random)
 
-    # Places
+    # Ring locations
 
     def account_place(self, account: str) -> Place:
         ring = self.rings.account.current
@@ -166,13 +169,13 @@ class Services:
         partition = ring.partition(self.cluster.secrets.digest(account, container))
         path = f"/{partition}{quoted(f'/{account}/{container}')}"
         place = Place(ring, partition, self._order, self.settings, path)
-        if len(self._container_places) >= _PLACES_REMEMBERED:
+        if len(self._container_places) >= _LOCATIONS_CACHED:
             self._container_places.clear()
         self._container_places[account, container] = place
         return place
 
     def object_place(self, policy_index: int, account: str, container: str, obj: str) -> Place:
-        """Raises UnknownPolicy when there is no ring for the policy."""
+        """Returns the location of an object. Raises UnknownPolicy if the policy has no ring."""
         found = self.rings.objects.get(policy_index)
         if found is None:
             raise UnknownPolicy(str(policy_index))
@@ -191,15 +194,15 @@ class Services:
     def read(
         self, place: Place, request: BackendRequest, *, answers_required: int = 1, use_replication: bool = False
     ) -> Read:
-        """Ask for something; answers_required: see ReadPlan. The Read has run."""
+        """Runs a first-response read and returns it. For answers_required, see ReadPlan."""
         settings = place.settings
         primary_count = len(place.primaries)
-        # Where everybody there is gets asked, a rebalance can hide nothing and all of them are believed.
-        asks_all = settings.request_node_count.of(primary_count) >= place.ring.device_count
+        # If the read queries every drive, a rebalance cannot hide anything, so every 404 counts.
+        queries_all = settings.request_node_count.of(primary_count) >= place.ring.device_count
         plan = ReadPlan(
             primary_count,
             answers_required=answers_required,
-            forgiven=0 if asks_all else settings.rebalance_missing_suppression_count,
+            forgiven=0 if queries_all else settings.rebalance_missing_suppression_count,
         )
         read = Read(
             self.caller,
@@ -223,8 +226,12 @@ class Services:
         is_thorough: bool = False,
         use_replication: bool = False,
     ) -> Read | AgreedRead | FoundRead:
-        """Ask for an object, or how it is. The read has run. is_newest: the newest copy there is. is_agreed: as a
-        majority has it, whatever the policy. is_thorough: see AgreedRead."""
+        """Runs a GET or HEAD of an object and returns the read.
+
+        is_newest: Reads the newest copy that exists.
+        is_agreed: Forces a quorum read regardless of the policy.
+        is_thorough: See ObjectQuorumRead.
+        """
         primaries, move = place.primaries, place.ring.moves.get(place.partition)
         if not (place.settings.is_strong or is_agreed) or (len(primaries) == 1 and move is None):
             answers_required = len(primaries) if is_newest else 1
@@ -235,11 +242,13 @@ class Services:
                 usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
             if (found := self._finder.agreed(usable, majority(len(primaries)), request)) is not None:
                 return FoundRead(request, *found)
-        agreed = AgreedRead(self.primary_calls(place, request, use_replication), self.clock, is_thorough=is_thorough)
-        agreed.run()
-        if not agreed.knows_nothing:
-            return agreed
-        return self._read_lent(place, request, agreed, use_replication)
+        quorum_read = AgreedRead(
+            self.primary_calls(place, request, use_replication), self.clock, is_thorough=is_thorough
+        )
+        quorum_read.run()
+        if not quorum_read.knows_nothing:
+            return quorum_read
+        return self._read_handoffs(place, request, quorum_read, use_replication)
 
     def read_database(
         self,
@@ -250,21 +259,26 @@ class Services:
         answers_required: int = 1,
         use_replication: bool = False,
     ) -> Read | LevelRead:
-        """Ask for an account or container; with_rows: what it lists counts, too. answers_required: see ReadPlan, where
-        consistency is not strong. The read has run."""
+        """Runs a GET or HEAD of an account or container and returns the read.
+
+        with_rows: The listed rows must be consistent too.
+        answers_required: See ReadPlan. It applies only if consistency is not strong.
+        """
         if place.settings.is_strong and len(place.members) > 1:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
-            level = LevelRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
-            level.run()
-            self._note_voters(place, level.voters.named)
-            if not level.is_unknown:
-                return level
+            quorum_read = LevelRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
+            quorum_read.run()
+            self._note_primaries(place, quorum_read.voters.named)
+            if not quorum_read.is_unknown:
+                return quorum_read
             answers_required = majority(len(place.primaries))
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
     def row_voters(self, place: Place) -> Sequence[Node]:
-        """The members of a database whose rows count: those that its servers named when they were asked last, which
-        is before each lease."""
+        """Returns the members of a database whose rows count.
+
+        These are the members that its servers listed in the last read. Every lease begins with such a read.
+        """
         named = self._named.get(self._partition_key(place))
         return [node for node in place.members if named is None or node.id in named]
 
@@ -275,32 +289,32 @@ class Services:
             read.winner.discard()
 
     def is_row_quorum(self, place: Place, stored: Collection[Node]) -> bool:
-        """Whether every later listing of a database has a row that these of its members have stored."""
-        seats = seats_of(place.members)
+        """Returns whether every later listing of a database includes a row that these members have stored."""
+        slots = seats_of(place.members)
         counted = {node.index or 0 for node in self.row_voters(place) if node in stored}
-        in_pair = seats.pair & counted
-        if seats.is_majority(counted):
+        in_pair = slots.pair & counted
+        if slots.is_majority(counted):
             return True
-        if not in_pair or not seats.is_majority(counted, in_pair):
+        if not in_pair or not slots.is_majority(counted, in_pair):
             return False
-        # The row is enough only if the other member of the shared seat is not in sync, and only that one can tell.
-        return seats.is_majority(counted, self._in_sync_of_pair(place))
+        # The row suffices only if the other member of the shared slot is stale, which only that member knows.
+        return slots.is_majority(counted, self._in_sync_of_pair(place))
 
     def _in_sync_of_pair(self, place: Place) -> Set[int]:
-        """Asks both members of a database's shared seat; the indexes of those that speak for it."""
+        """Queries both members of a database's shared slot, and returns the indexes of those that are in sync."""
         calls = self.primary_calls(place, BackendRequest(TIMES, place.path, []), use_replication=False)
-        voters = Voters(calls.seats)
+        in_sync = Voters(calls.seats)
         try:
             for member in sorted(calls.seats.pair):
                 calls.ask(calls.nodes[member], calls.how_new)
             while calls.active:
                 for node, head in calls.wait_for_heads():
-                    voters.record(node, head.headers)
+                    in_sync.record(node, head.headers)
         finally:
             calls.close()
-        return voters.indexes & calls.seats.pair
+        return in_sync.indexes & calls.seats.pair
 
-    def _note_voters(self, place: Place, named: Set[int] | None) -> None:
+    def _note_primaries(self, place: Place, named: Set[int] | None) -> None:
         if named is None or all(node.id in named for node in place.primaries):
             self._named.pop(self._partition_key(place), None)
         else:
@@ -312,18 +326,21 @@ class Services:
     def primary_calls(self, place: Place, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
         is_timed = place.settings.sorting_method == "timing"
         return PrimaryCalls(
-            self._timed_means if is_timed else self._means,
+            self._timed_call_context if is_timed else self._call_context,
             self._read_times[id(place.settings)],
             request,
             place.order.voting(place.ring, place.partition),
             use_replication,
         )
 
-    def _read_lent(
-        self, place: Place, request: BackendRequest, agreed: AgreedRead, use_replication: bool
+    def _read_handoffs(
+        self, place: Place, request: BackendRequest, quorum_read: AgreedRead, use_replication: bool
     ) -> Read | AgreedRead:
-        """What handoffs have of a name that no primary has heard of. What is recent is brought to the primaries first,
-        which then have the word: the next read may not hear that handoff."""
+        """Reads from the handoffs an object of which no primary has a record.
+
+        A recent object is first pushed to the primaries, which then decide, because the next read may not reach that
+        handoff.
+        """
         plan = ReadPlan(len(place.primaries), answers_required=1)
         read = Read(
             self.caller,
@@ -335,27 +352,27 @@ class Services:
         )
         read.run(place.order.lending(place.ring, place.partition))
         if read.winner is None:
-            agreed.status = HTTPStatus.NOT_FOUND
-            return agreed
+            quorum_read.status = HTTPStatus.NOT_FOUND
+            return quorum_read
         assert read.winner.head is not None
         if not may_be_under_way(timestamp_in(read.winner.head.headers, CHANGED), self.clock):
             return read
         calls = self.primary_calls(place, request, use_replication)
         calls.spread_from(read.winner.node, list(calls.nodes))
-        agreed = AgreedRead(calls, self.clock)
-        agreed.run()
-        if agreed.knows_nothing:
+        quorum_read = AgreedRead(calls, self.clock)
+        quorum_read.run()
+        if quorum_read.knows_nothing:
             return read
         read.winner.discard()
-        return agreed
+        return quorum_read
 
     def read_quorum(self, place: Place) -> int:
-        """As many as make sure that one of them has heard of every acknowledged write."""
+        """Returns the number of replicas that is certain to include one with every acknowledged write."""
         count = len(place.primaries)
         return majority(count) if place.settings.is_strong else quorum_size(count)
 
     def write(self, place: Place, plan: RequestPlan, *, use_replication: bool = False) -> Write:
-        """Send a small write to every replica. The Write has run."""
+        """Sends a small write to every replica, and returns the finished write."""
         return self._write(place.writing(), place, plan, use_replication)
 
     def write_object(
@@ -367,18 +384,18 @@ class Services:
         order: Order = Order.BY_DATE,
         use_replication: bool = False,
     ) -> Write:
-        """As write, for a PUT or POST of an object; ignores_404_after_success: see WriteQuorum."""
-        whom = place.writing(is_strong=order is Order.PROMISED)
+        """Sends a PUT or POST of an object like write(). For ignores_404_after_success, see WriteQuorum."""
+        candidates = place.writing(is_strong=order is Order.PROMISED)
         rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
-        return self._write(whom, place, plan, use_replication, order, **rules)
+        return self._write(candidates, place, plan, use_replication, order, **rules)
 
     def delete(
         self, place: Place, plan: RequestPlan, *, order: Order = Order.BY_DATE, use_replication: bool = False
     ) -> Write:
-        """As write, for a DELETE of an object: a 404 counts as gone, and handoffs of write affinity hear of it too."""
-        whom = place.order.deleting(place.ring, place.partition)
+        """Sends a DELETE of an object like write(). A 404 counts as deleted, and write-affinity handoffs get it too."""
+        candidates = place.order.deleting(place.ring, place.partition)
         rules = {"counts_404_as_deleted": True, "counts_newer_as_stored": True}
-        return self._write(whom, place, plan, use_replication, order, **rules)
+        return self._write(candidates, place, plan, use_replication, order, **rules)
 
     def upload(
         self,
@@ -390,8 +407,11 @@ class Services:
         is_strong: bool = False,
         use_replication: bool = False,
     ) -> Upload:
-        """Ask every replica whether it takes a large body. plan, boundary, needs_footers: see Upload. is_strong:
-        whatever the policy."""
+        """Opens a streamed upload to every replica.
+
+        For plan, boundary and needs_footers, see StreamedUpload. is_strong forces strong consistency regardless of the
+        policy.
+        """
         rules = {"is_strong": is_strong or place.settings.is_strong, "counts_newer_as_stored": True}
         upload = Upload(self._new_write(place, plan, use_replication, rules), boundary)
         upload.open(place.writing(is_strong=is_strong), needs_footers=needs_footers)
@@ -399,7 +419,7 @@ class Services:
 
     def _write(
         self,
-        whom: Writing,
+        candidates: Writing,
         place: Place,
         plan: RequestPlan,
         use_replication: bool,
@@ -410,21 +430,21 @@ class Services:
         quorum_rules["is_strong"] = place.settings.is_strong or is_promised
         write = self._new_write(place, plan, use_replication, quorum_rules)
         write.quorum.is_promised = is_promised
-        write.run(whom, can_be_dated_again=order is Order.LAST)
+        write.run(candidates, can_be_dated_again=order is Order.LAST)
         return write
 
     def _new_write(self, place: Place, plan: RequestPlan, use_replication: bool, rules: Mapping[str, bool]) -> Write:
         own = place.settings
         times = WriteTimes(own.node_timeout, own.lend_timeout, own.post_quorum_timeout)
         count = len(place.primaries)
-        seats = seats_of(place.members) if place.partition in place.ring.moves else None
+        slots = seats_of(place.members) if place.partition in place.ring.moves else None
         return Write(
-            self.caller, self.faults, times, plan, count, use_replication=use_replication, seats=seats, **rules
+            self.caller, self.faults, times, plan, count, use_replication=use_replication, seats=slots, **rules
         )
 
 
-def _here_first(finder: Finder) -> Key:
-    """Who need not be asked gets the request, and another says how new its copy is."""
+def _local_first(finder: Finder) -> Key:
+    """Returns a sort key that puts local replicas first, so that remote ones get only the TIMES request."""
     return lambda node: 0.0 if finder.has(node) else 1.0
 
 
@@ -437,5 +457,5 @@ def _read_times(settings: ProxySettings) -> ReadTimes:
 
 
 def uses_replication(environ: Environ) -> bool:
-    """Whether an internal client wants its requests on the replication network."""
+    """Returns whether an internal client has requested the replication network."""
     return REPLICATION_FLAG in environ and is_true(environ[REPLICATION_FLAG])

@@ -1,14 +1,14 @@
-"""Settlement: a conditional write that got no answer is made to show, or never to, before a condition is refused.
+"""Commits or aborts in-doubt conditional writes before a 412 is returned.
 
-Who hears 412 concludes that the object is not as he named it, and perhaps that his own last write has failed. So that
-write must not come to light afterwards. It was promised by a majority, and of any majority somebody still has the
-promise, or the write (wire/promise.py):
+A client that gets 412 concludes that the object is not in the expected state, and perhaps that its own previous write
+has failed. That write must therefore not become visible afterwards. A majority promised it, so every majority includes
+a replica that still has the promise or has the write (wire/consistency/promise.py).
 
-    all have the same, and no promise is open    nothing to be settled: the rule
-    somebody has something newer                 it is brought to the others: it shows
-    a promise is open, and holds                 its write may yet come: wait
-    it is over, and all primaries answer         nobody has the write or will take it: the promise is withdrawn
-    it is over, and somebody does not answer     who may have the write: nobody can say, until the next write
+    the replicas agree, and no promise is unresolved    There is nothing to resolve. This is the usual case.
+    a replica has a newer version                       It is pushed to the others, which commits it.
+    an unresolved promise still holds                   Its write may still arrive, so the proxy waits.
+    it has expired, and all primaries respond           No replica has or will accept the write: it is aborted.
+    it has expired, and a primary does not respond      The write stays in doubt until the next write.
 """
 
 from __future__ import annotations
@@ -28,12 +28,17 @@ from objstore.wire.promise import PROMISE, Unkept, plain_headers
 from objstore.wire.times import NOTHING, Times
 
 PATIENCE_S = 12.0
-"""Longer than a promise holds."""
+"""Exceeds the life of a promise."""
 _PAUSE_S = 0.05
 
 
-class _Survey(NamedTuple):
-    """What the primaries say. copies: by index. is_whole: all have answered. voters: indexes of those with a vote."""
+class _ReplicaStates(NamedTuple):
+    """The state that the primaries report.
+
+    copies: Their versions, by index.
+    is_whole: Whether all members have responded.
+    voters: The indexes of the in-sync members.
+    """
 
     copies: dict[int, Times]
     unkept: Sequence[Unkept]
@@ -42,7 +47,7 @@ class _Survey(NamedTuple):
 
 
 class Settlement:
-    """Of one object. headers: of any request about it."""
+    """Resolves the in-doubt writes of one object. `headers` are those of any request for the object."""
 
     def __init__(
         self, services: Services, place: Place, headers: Sequence[tuple[str, str]], *, use_replication: bool
@@ -53,69 +58,69 @@ class Settlement:
         self._use_replication = use_replication
 
     def run(self) -> Times | None:
-        """What reads find from now on, or something later; None where nobody can say."""
+        """Returns the oldest version that reads can see from now on, or None if a write remains in doubt."""
         give_up_s = green.monotonic() + PATIENCE_S
         waiting: set[Timestamp] | None = None
-        asks_all = False
-        while green.monotonic() < give_up_s and (survey := self._survey(asks_all)) is not None:
-            newest = reduce(Times.joined, survey.copies.values(), NOTHING)
-            # Promises that are given from now on are not of earlier writes, and there may be no end of them.
-            unkept = [each for each in survey.unkept if each.is_open(newest)]
-            unkept = [each for each in unkept if waiting is None or each.stamp in waiting]
-            waiting = {each.stamp for each in unkept}
-            if any(each.is_held for each in unkept):
+        queries_all = False
+        while green.monotonic() < give_up_s and (states := self._query(queries_all)) is not None:
+            newest = reduce(Times.joined, states.copies.values(), NOTHING)
+            # Ignore promises made from now on: they belong to later writes, and there may be no end of them.
+            unresolved = [each for each in states.unkept if each.is_open(newest)]
+            unresolved = [each for each in unresolved if waiting is None or each.stamp in waiting]
+            waiting = {each.stamp for each in unresolved}
+            if any(each.is_held for each in unresolved):
                 green.sleep(_PAUSE_S)
-            elif unkept and not survey.is_whole:
-                if asks_all:
+            elif unresolved and not states.is_whole:
+                if queries_all:
                     break
-                asks_all = True
-            elif self._is_made_level(survey):
-                self._withdraw(waiting)
+                queries_all = True
+            elif self._repair(states):
+                self._release(waiting)
                 return newest
             else:
-                asks_all = True
+                queries_all = True
                 green.sleep(_PAUSE_S)
         return None
 
-    def _survey(self, asks_all: bool) -> _Survey | None:
-        """Of a majority, or of all who answer; None without a majority."""
+    def _query(self, queries_all: bool) -> _ReplicaStates | None:
+        """Queries a majority, or all members that respond. Returns None without a majority."""
         calls = self._services.primary_calls(self._place, self._request, self._use_replication)
         calls.how_new = calls.request
-        count, voters = len(calls.nodes), Voters(calls.seats)
-        wanted = count if asks_all else calls.seats.majority
-        copies, unkept, answered = {}, [], 0
+        count, in_sync = len(calls.nodes), Voters(calls.seats)
+        wanted = count if queries_all else calls.seats.majority
+        copies, unresolved, responded = {}, [], 0
         try:
             for _ in range(wanted):
                 calls.ask_next(calls.request)
-            while len(voters.seats) < wanted and (calls.active or calls.ask_next(calls.request)):
+            while len(in_sync.seats) < wanted and (calls.active or calls.ask_next(calls.request)):
                 for node, head in calls.wait_for_heads():
-                    answered += 1
-                    voters.record(node, head.headers)
-                    # Any other is of a server that does not know the question, and keeps no promises in mind.
+                    responded += 1
+                    in_sync.record(node, head.headers)
+                    # Any other status comes from a server that does not support this query, and so records no promises.
                     if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
                         copies[node.index or 0] = Times.of(head.status == HTTPStatus.OK, head.headers)
-                        unkept += Unkept.all_in(head.headers)
+                        unresolved += Unkept.all_in(head.headers)
         finally:
             calls.close()
-        is_quorate = len(voters.seats) >= calls.seats.majority or answered == count
-        return _Survey(copies, unkept, answered == count, voters.indexes) if is_quorate else None
+        is_quorate = len(in_sync.seats) >= calls.seats.majority or responded == count
+        return _ReplicaStates(copies, unresolved, responded == count, in_sync.indexes) if is_quorate else None
 
-    def _is_made_level(self, survey: _Survey) -> bool:
-        """Whether a majority has now whatever any of them had."""
+    def _repair(self, states: _ReplicaStates) -> bool:
+        """Repairs replicas, and returns whether a majority now has everything that any of them had."""
         calls = self._services.primary_calls(self._place, self._request, self._use_replication)
-        copies = survey.copies
+        copies = states.copies
 
         def is_enough(having: Set[int]) -> bool:
-            return len(having) == len(copies) or calls.seats.is_majority(having, survey.voters)
+            return len(having) == len(copies) or calls.seats.is_majority(having, states.voters)
 
-        for holder, own in copies.items():
+        for source, own in copies.items():
             lacking = [other for other, times in copies.items() if not times.covers(own)]
             having = copies.keys() - lacking
-            if not is_enough(having) and not is_enough(having.union(calls.spread(holder, lacking))):
+            if not is_enough(having) and not is_enough(having.union(calls.spread(source, lacking))):
                 return False
         return True
 
-    def _withdraw(self, stamps: set[Timestamp]) -> None:
+    def _release(self, timestamps: set[Timestamp]) -> None:
         promises = Promises(self._services, self._place, self._request.headers, use_replication=self._use_replication)
-        for stamp in sorted(stamps):
-            promises.withdraw(stamp, self._place.members)
+        for timestamp in sorted(timestamps):
+            promises.withdraw(timestamp, self._place.members)

@@ -1,14 +1,14 @@
-"""Takeover: the rows that a server was to send which fell away in the middle of a write, sent by another one. Pure.
+"""Reassigns the update targets of a server that failed during a write. Pure.
 
-Update targets are dealt with the head of a request (targets.py), before anybody can know which servers will last to the
-end of the body. A target that only a lost server had would miss its row until replication brings it. So those of our
-own object servers that offer X-Objstore-Targets in their 100 Continue get more targets in the footers
+Update targets are assigned in the request head (update_targets.py), before the proxy knows which servers will last
+until the end of the body. A target that only a failed server had would lack its row until replication delivers it.
+Object servers that offer X-Objstore-Targets in their 100 Continue therefore get additional targets in the footers
 (wire/update_targets.py).
 
-A server that falls away after the footers leaves its targets when the others have the object already. One of those gets
-the PUT of repeated(): it has the object with this timestamp, sends the rows, and answers 409.
+If a server fails after the footers, the others already have the object. One of them gets the PUT that repeated()
+builds: it finds the object with this timestamp, sends the rows and responds with 409.
 
-Other servers are sent nothing of it. Source: doc/decisions/0005-proxy-data-path.md.
+Servers without this offer get none of these requests. See doc/decisions/0005-proxy-data-path.md.
 """
 
 from __future__ import annotations
@@ -24,10 +24,11 @@ from objstore.wire.update_targets import FOOTERS, Target, decode, encode
 def taken_over(
     requests: Sequence[BackendRequest], live: Collection[int], takers: Sequence[int]
 ) -> dict[int, dict[str, str]]:
-    """Footers by slot, for slots that get any.
+    """Returns the footers with additional targets, for the slots that get any.
 
-    requests: one per slot, as they were sent. live: slots whose server is still there. takers: those of them that take
-    more targets, in order.
+    requests: The request of each slot, as it was sent.
+    live: The slots whose server has not failed.
+    takers: The live slots that accept more targets, in order.
     """
     if not takers or len(live) == len(requests):
         return {}
@@ -47,8 +48,11 @@ def taken_over(
 
 
 def repeated(request: BackendRequest, footers: dict[str, str], etag: str) -> BackendRequest:
-    """A PUT (or DELETE) that makes a server which has stored `request` send rows to the targets of `footers`. One that
-    has the object no more must not take the empty body for it: the ETag forbids that. etag: "" for a DELETE."""
+    """Returns a PUT or DELETE that makes a server which has stored `request` send rows to the targets in `footers`.
+
+    etag: The ETag of the body, or "" for a DELETE. It keeps a server that no longer has the object from storing the
+    empty body.
+    """
     kept = [item for item in request.headers if not item[0].startswith(_OF_THE_BODY) and item[0] not in _NOT_REPEATED]
     targets = [(name.replace("X-Objstore-", "X-", 1), value) for name, value in footers.items()]
     if etag:

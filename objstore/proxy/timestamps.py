@@ -1,11 +1,11 @@
-"""When a write happened: the order of everything hangs on it, and clocks do not.
+"""The timestamps of writes. They order all writes, so they must not depend on accurate clocks.
 
-A write is dated by the clock of the proxy that takes it. Where something later is stored already, that clock is behind
-or the other one was ahead: the write came after it, for a client that saw the other one acknowledged, and gets a later
-date than that. Only what was surely written at the same time may stand before it.
+A write gets its timestamp from the clock of the proxy that accepts it. If a later timestamp is already stored, one of
+the two clocks is wrong. For a client that saw the stored write acknowledged, the new write came after it, so the proxy
+retries with a later timestamp. A write may be ordered before a stored one only if the two were certainly concurrent.
 
-Where consistency is strong, what a majority has had may have been read. Such a write is not simply dated again: it
-would come back after what has replaced it meanwhile (Changes in object_change.py).
+With strong consistency, a write that reached a majority may have been read. It cannot simply be retried, because it
+would reappear after the write that has since replaced it (ObjectChanges in proxy/handlers/object_change.py).
 """
 
 from __future__ import annotations
@@ -24,22 +24,23 @@ from objstore.wire.object_read import CHANGED
 from objstore.wire.times import timestamp_in
 
 ATTEMPTS = 5
-"""How often a write is dated. Others may write the same name all the time; the last one stands where it stands."""
+"""How many timestamps a write tries. Other clients may write the name continuously, so the last attempt stands."""
 SPREAD_TICKS = 10_000
-"""By how much a write is dated after something later at most, where the clock is behind: 0.1 s."""
+"""The most by which a retry's timestamp exceeds the stored one when the clock is behind: 0.1 s."""
 
 
 def timestamp_of(request: Request, clock: Clock) -> Timestamp:
-    """The timestamp of a write: now, or what an internal client dictates in X-Timestamp (the gatekeeper takes it from
-    a client's request). Raises BadRequest."""
+    """Returns the timestamp of a write: the current time, or the X-Timestamp of an internal client.
+
+    The gatekeeper removes that header from the requests of other clients. Raises BadRequest.
+    """
     return clock.now() if request.header("x-timestamp") is None else request.timestamp()
 
 
 def dated(
     request: Request, clock: Clock, stamp: Timestamp, write: Callable[[Timestamp], Write]
 ) -> tuple[Timestamp, Write]:
-    """write() with this timestamp, and again with later ones as long as it meets something later; (the last, what came
-    of it)."""
+    """Calls write() with this timestamp, and with later ones while it conflicts. Returns the last with its result."""
     written = write(stamp)
     for _ in range(ATTEMPTS - 1):
         raised = later(request, stamp, written.replies, clock.now())
@@ -47,22 +48,23 @@ def dated(
             break
         was_taken = written.quorum.is_strong and is_done_by_quorum(written, request.method)
         if was_taken and not is_done_by_quorum(write(stamp), request.method):
-            break  # A majority had it, and has something later now: it was one of several at once.
+            break  # A majority had the write and now has a later one, so the two were concurrent.
         stamp = raised
         written = write(stamp)
     return stamp, written
 
 
 def later(request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp) -> Timestamp | None:
-    """The timestamp with which to write again what met something later; None when it may stay as it is.
+    """Returns the timestamp for retrying a write that met a later one, or None if the write can stand.
 
-    A write that a majority took, and that only met what was written within its own time, is one of several at once. One
-    that met its own date is not: two proxies have chosen that, and replicas would keep different bodies for good."""
-    newest = max(map(_met, replies), default=ZERO)
+    A write can stand if a majority accepted it and it met only writes made while it was in flight. It cannot if it met
+    its own timestamp: two proxies have then chosen the same one, and replicas would keep different bodies forever.
+    """
+    newest = max(map(_conflict_of, replies), default=ZERO)
     if newest < stamp or request.header("x-timestamp") is not None:
         return None
-    # A handoff has met nothing because it has nothing.
-    of_primaries = [_met(reply) for reply in replies if reply.is_primary]
+    # Handoffs are left out: they report no conflict because they have no data.
+    of_primaries = [_conflict_of(reply) for reply in replies if reply.is_primary]
     is_taken = 2 * sum(not each.is_set() for each in of_primaries) > len(of_primaries)
     if is_taken and stamp < newest <= now:
         return None
@@ -70,24 +72,27 @@ def later(request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now
 
 
 def is_done_by_quorum(written: Write, method: str) -> bool:
-    """Whether enough primaries with a vote have done a write, with nothing later there."""
+    """Returns whether a quorum of in-sync primaries has applied the write without a conflict."""
     return len(done_by(written, method)) >= written.quorum.quorum
 
 
 def done_by(written: Write, method: str) -> list[WriteReply]:
-    """The answers of primaries with a vote that have done a write, with nothing later there."""
+    """Returns the responses of the in-sync primaries that have applied the write without a conflict."""
     done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
-    return [reply for reply in done if not _met(reply).is_set()]
+    return [reply for reply in done if not _conflict_of(reply).is_set()]
 
 
 def after(newest: Timestamp, now: Timestamp) -> Timestamp:
-    """A later date than this one, and not that of others who met the same: of two bodies with one date each replica
-    keeps the one that came first, and nobody would ever find that they differ."""
+    """Returns a timestamp after `newest`, with jitter so that writes with the same conflict choose different ones.
+
+    Of two bodies with one timestamp, each replica would keep the first to arrive, and the difference would never be
+    detected.
+    """
     return now if newest < now else Timestamp(newest.ticks + randrange(1, SPREAD_TICKS))
 
 
-def _met(reply: WriteReply) -> Timestamp:
-    """What is there that is as new as the write, or newer; ZERO for nothing."""
+def _conflict_of(reply: WriteReply) -> Timestamp:
+    """Returns the stored timestamp that is at least as new as the write, or ZERO if there is none."""
     if reply.status == HTTPStatus.CONFLICT:
         return max(timestamp_in(reply.headers, LATER), timestamp_in(reply.headers, CHANGED))
     return timestamp_in(reply.headers, LATER)

@@ -1,9 +1,9 @@
-"""Requests that mean something only a filter understands, in a pipeline without that filter: refused (501).
+"""Rejects, with 501, requests that need a filter which is missing from the pipeline.
 
-The proxy knows nothing of these features, and would take such a request for a plain one: an archive would be stored
-as an object, a quota kept and never held, a link with a signature answered like one without. Which filters stand in
-front of it is told once, while the pipeline is built (cli/assembly); a proxy that nobody tells, as in a daemon, refuses
-nothing. Filters that cannot be missing (middleware/pipeline, MANDATORY) need no line here.
+The proxy does not implement these features and would treat such a request as a plain one: it would store an archive as
+an object, store a quota without enforcing it, or ignore the signature of a temporary URL. The proxy learns its filters
+once, while the pipeline is built (cli/assembly.py). A proxy that is not given this list, as in a daemon, rejects
+nothing. Mandatory filters (MANDATORY in middleware/pipeline.py) need no entry here.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
 
 Sign = Callable[[Environ], str]
-"""What of a request carries the meaning, in words for the client; "" where nothing does."""
+"""Returns the part of a request that uses a feature, worded for the client, or "" if the request does not use it."""
 _CHANGES = frozenset({"PUT", "POST"})
 
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """sign: where it is seen; filters: entry points of which any one serves it."""
+    """A feature. `sign` detects its use, and `filters` are the entry points of which any one implements it."""
 
     sign: Sign
     filters: tuple[str, ...]
@@ -41,7 +41,7 @@ def _query(name: str, methods: frozenset[str] | None = None) -> Sign:
 
 
 def _setting(prefix: str) -> Sign:
-    """A header of a PUT or POST that sets something. An empty one takes a setting away, which anybody can serve."""
+    """Detects a header of a PUT or POST that sets a value. An empty header removes a setting, which needs no filter."""
 
     def sign(environ: Environ) -> str:
         if environ["REQUEST_METHOD"] not in _CHANGES:
@@ -87,17 +87,17 @@ MEANINGS = (
 
 
 class Unserved:
-    """The meanings of requests that no filter of a pipeline serves."""
+    """The features that no filter of a pipeline implements."""
 
     def __init__(self, filters: Iterable[str]) -> None:
-        there = frozenset(filters)
-        self._missing = [meaning for meaning in MEANINGS if there.isdisjoint(meaning.filters)]
+        present = frozenset(filters)
+        self._missing = [feature for feature in MEANINGS if present.isdisjoint(feature.filters)]
 
     def refusal(self, environ: Environ) -> Response | None:
-        for meaning in self._missing:
-            seen = meaning.sign(environ)
+        for feature in self._missing:
+            seen = feature.sign(environ)
             if seen:
-                names = " or ".join(meaning.filters)
-                why = f"{seen} is not served here: this proxy runs without {names}. Nothing was changed."
+                names = " or ".join(feature.filters)
+                why = f"{seen} is not supported: this proxy runs without {names}. Nothing was changed."
                 return page(HTTPStatus.NOT_IMPLEMENTED, why)
         return None

@@ -1,14 +1,16 @@
-"""Upload: a large or unmeasured body to every replica at once.
+"""Streams a body that is large, or of unknown length, to all replicas at once.
 
-    open   PUT with Expect: 100-continue to each primary; whoever refuses or is silent for `lend_s` gets a handoff
-    relay  blocks of the body, hashed once, to all who said 100 (peers.sinks); a quorum has to stay
-    finish the footers: the ETag, and for our own servers a CRC32C instead of a hash of theirs, and the update targets
-           of servers that fell away on the way (takeover.py); then the final answers
+    open     Sends a PUT with Expect: 100-continue to each primary. A primary that fails, or is unresponsive for
+             `lend_s`, gets a handoff.
+    relay    Hashes each block once and sends it to all servers that sent 100 (peers/sinks.py). A quorum must remain.
+    finish   Sends the footers and waits for the final responses. The footers carry the ETag. For objstore's servers
+             they also carry a CRC32C, which saves them the MD5, and the update targets of failed servers
+             (target_takeover.py).
 
-Who takes the body, and what becomes of the write, is write.py's.
+replicated_write.py selects the servers and decides the outcome.
 
-A server that does not know footers takes the bare chunked body; it is no use where a filter has some to store. Nothing
-is acknowledged that a quorum has not stored.
+A server that does not support footers gets the plain chunked body, and cannot be used if a filter has footers to store.
+An upload is acknowledged only after a quorum has stored it.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ def new_boundary() -> str:
 
 @dataclass(slots=True)
 class Digest:
-    """What was relayed."""
+    """The size and checksums of the bytes relayed so far."""
 
     size: int = 0
     crc: int = 0
@@ -59,31 +61,34 @@ class Digest:
 
 
 class Upload:
-    """open(), relay() and finish(); then abandon(), whatever came of it."""
+    """One streamed upload. Call open(), relay() and finish(), and then abandon() whatever the outcome."""
 
     def __init__(self, write: Write, boundary: str) -> None:
-        """write: of requests with the headers of a Framing with this boundary."""
+        """Takes a write whose requests have the headers of a Framing with this boundary."""
         self.write = write
         self.digest = Digest()
         self.is_open = False
         self._boundary = boundary
-        self._dated: dict[str, str] = {}
+        self._timestamp_footer: dict[str, str] = {}
         self._sinks: Sinks | None = None
 
     def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
-        """True when a quorum waits for the body; else `write` says why not. needs_footers: what finish() is given may
-        not be lost, so that a server which takes the bare body alone is no use."""
+        """Returns True if a quorum is waiting for the body; otherwise `write` gives the reason.
+
+        needs_footers: The footers given to finish() are essential, so servers that do not accept footers are not used.
+        """
         self.is_open = self.write.open(whom, needs_footers=needs_footers)
         return self.is_open
 
     # Relay
 
     def relay(self, body: RequestBody, limit_bytes: int, length: int | None = None) -> bool:
-        """The whole body to the sinks; False when the quorum was lost. Raises what reading the body raises, and
-        BodyTooLarge.
+        """Sends the whole body to the servers. Returns False if the quorum was lost.
 
-        length: bytes that the body has, None when only its end will tell. A body of known length travels as one chunk:
-        its bytes reach the servers' buffers without a chunk's head in between.
+        length: The size of the body in bytes, or None if unknown. A body of known length is sent as one chunk, so that
+        it reaches the servers' buffers without chunk headers in between.
+
+        Raises BodyTooLarge, and any error from reading the body.
         """
         sinks = self._sinks = self._open_sinks()
         with_crc = any(sink.offers.crc for sink in sinks.live)
@@ -101,14 +106,14 @@ class Upload:
             filled = block[:size]
             self.digest.update(filled, with_crc=with_crc)
             sinks.push_to_all((filled,) if length is not None else (b"%x\r\n" % size, filled, _CRLF))
-            # A client that sends faster than we hash never lets us wait, and would keep everybody else waiting.
+            # Yield, because a client that sends faster than the proxy hashes would starve all other green threads.
             green.sleep(0)
         return False
 
     def _end_of_body(self, sinks: Sinks, length: int | None) -> bool:
         if length:
             if self.digest.size < length:
-                # Whatever came next would be taken for the rest of the body.
+                # The servers would treat the next bytes as the rest of the body.
                 raise ClientDisconnected(f"{self.digest.size} bytes of {length} came")
             sinks.push_to_all((_CRLF,))
         return True
@@ -131,13 +136,14 @@ class Upload:
     # Finish
 
     def date(self, stamp: Timestamp) -> bool:
-        """Have the object stored with a later date than it was opened with; False where some server cannot."""
+        """Gives the object a later timestamp than the upload began with. Returns False if a server does not support
+        it."""
         assert self._sinks is not None
         if not all(sink.offers.dates for sink in self._sinks.live):
             return False
-        self._dated = {DATE_FOOTER: stamp.internal}
+        self._timestamp_footer = {DATE_FOOTER: stamp.internal}
         replicas = self.write.replicas
-        # Who is to send the rows of another is sent the request again.
+        # The requests are resent if a server has to take over the rows of another.
         replicas.requests = [
             request._replace(headers=[*{**dict(request.headers), "X-Timestamp": stamp.internal}.items()])
             for request in replicas.requests
@@ -145,14 +151,14 @@ class Upload:
         return True
 
     def finish(self, footers: dict[str, str], *, is_promised: bool = False) -> int:
-        """End the body with `footers` (the ETag is added), and wait for the verdict. is_promised: see WriteQuorum."""
+        """Ends the body with `footers` and the ETag, and returns the final status. For is_promised, see WriteQuorum."""
         write, sinks = self.write, self._sinks
         assert sinks is not None
         write.quorum.is_promised = is_promised
         sinks.drop_ended()
         if not sinks.is_enough:
             return write.status
-        footers = footers | self._dated | {"Etag": self.digest.etag}
+        footers = footers | self._timestamp_footer | {"Etag": self.digest.etag}
         plain = self._footers(footers)
         footers[CRC_FOOTER] = crc_text(self.digest.crc)
         checked = self._footers(footers)
@@ -165,14 +171,14 @@ class Upload:
         self._sinks = None
         write.finish([sink.exchange for sink in sinks.live])
         served = write.served()
-        if shares.keys() <= served:  # They have sent the rows of those that fell away before the footers.
+        if shares.keys() <= served:  # These servers have sent the rows of those that failed before the footers.
             served |= set(range(len(write.replicas.requests))) - offers.keys()
         takers = [slot for slot in offers if slot in write.stored and offers[slot].targets]
         write.pass_rows_on(served, takers, self.digest.etag)
         return write.status
 
     def abandon(self) -> None:
-        """Leave every server that has not got all of the body with a broken upload, of which it keeps nothing."""
+        """Breaks off the upload to every server that lacks part of the body. Such a server keeps nothing."""
         self.write.abandon()
         if self._sinks is not None:
             self._sinks.close()
@@ -186,16 +192,17 @@ def _chunk(data: bytes) -> bytes:
 
 
 def _ending(sink: Sink, plain: bytes, checked: bytes) -> Sequence[Piece]:
-    """What ends the body for this server: nothing but the last chunk, or one of two footer documents before it."""
+    """Returns the end of the body for this server: the last chunk, after one of two footer documents if it takes
+    any."""
     if not sink.offers.footers:
         return (_END,)
     return (checked if sink.offers.crc else plain), _END
 
 
 def _fill(body: RequestBody, block: memoryview) -> int:
-    """As much of the block as the client sends in good time; 0 at the end of the body.
+    """Reads as much of a block as the client sends promptly. Returns the size, which is 0 at the end of the body.
 
-    A slow client's bytes go on after a second: the servers must not think that we are gone.
+    A slow client's bytes are forwarded after a second, so that the servers do not time out.
     """
     size = body.readinto(block)
     if not size:

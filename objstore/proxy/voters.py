@@ -1,15 +1,16 @@
-"""Voters: whose answers about one name count in a majority. Pure.
+"""The replicas whose responses count towards a majority in one request. Pure.
 
-Two things take a primary's vote away (wire/times.py). It may say itself that it has lost something. Or another one,
-whose ring is not this proxy's, does not name it among the primaries: then others may already write and read without it.
+A primary does not count in two cases (wire/consistency/times.py). It can report that it is stale. Or a server with a
+different ring can omit it from the primaries, in which case other proxies may already read and write without it.
 
     this proxy's ring   A B C
-    a newer one         A B D      D gets its vote from A and B, when both go by the newer ring (wire/catch_up.py)
+    a newer ring        A B D      A and B backfill D once both use the newer ring (wire/consistency/backfill.py)
 
-Any two of A, B and C include one who says so. That leaves A and B, of whom every majority of the newer ring has one.
+Any two of A, B and C then include a server that omits C. That leaves A and B, and every majority of the newer ring
+contains one of them.
 
-The source and the destination of a moving replica share a seat (seats.py). Neither has a vote until both have
-responded, and a server that names one of them names the seat: its ring is the one before the move or the one after.
+The source and the destination of a moving replica share a slot (joint_quorum.py). Neither counts until both have
+responded. A server that lists one of them lists the slot, because its ring is the one before the move or the one after.
 """
 
 from __future__ import annotations
@@ -22,48 +23,48 @@ from objstore.wire.times import PRIMARIES, VOTE, primaries_in
 
 
 class Voters:
-    """Of one read or write. An answer may take the vote of one who has answered before."""
+    """The in-sync replicas of one read or write. A response can exclude a replica that responded earlier."""
 
-    __slots__ = ("_devices", "_pair", "_seats", "named")
+    __slots__ = ("_devices", "_pair", "_slots", "named")
 
     def __init__(self, seats: Seats | None = None) -> None:
-        """seats: may be left out where no replica moves."""
-        self._seats = seats if seats is not None and seats.pair else None
+        """Takes the partition's replica slots, which may be omitted if no replica moves."""
+        self._slots = seats if seats is not None and seats.pair else None
         self._pair: set[int] = set()
-        """The members of the shared seat that have responded, with or without a vote."""
+        """The members of the shared slot that have responded, whether or not they are in sync."""
         self._devices: dict[int, int] = {}
         self.named: Set[int] | None = None
-        """Ids of the devices that are primaries by the rings of all who said; None while nobody did."""
+        """The IDs of the drives that every response lists as primaries; None until a response lists any."""
 
     def record(self, node: Node, headers: Mapping[str, str]) -> None:
-        """A primary's answer; it takes the place of its last one."""
+        """Records a primary's response, which replaces its previous one."""
         index = node.index or 0
         if VOTE in headers:
             self._devices.pop(index, None)
         else:
             self._devices[index] = node.id
-        if self._seats is not None and index in self._seats.pair:
+        if self._slots is not None and index in self._slots.pair:
             self._pair.add(index)
         text = headers.get(PRIMARIES)
         if text:
             named = primaries_in(text)
-            if self._seats is not None and not named.isdisjoint(self._seats.devices):
-                named |= self._seats.devices
+            if self._slots is not None and not named.isdisjoint(self._slots.devices):
+                named |= self._slots.devices
             self.named = named if self.named is None else self.named & named
 
     def lose(self, node: Node) -> None:
-        """A primary does not answer any more."""
+        """Forgets the response of a primary that has since failed."""
         self._devices.pop(node.index or 0, None)
         self._pair.discard(node.index or 0)
 
     @property
     def indexes(self) -> Set[int]:
-        """Of the primaries that have answered and have a vote."""
+        """The indexes of the members that have responded and count."""
         named = self.named
         found = {index for index, device in self._devices.items() if named is None or device in named}
-        return found if self._seats is None or len(self._pair) == 2 else found - self._seats.pair
+        return found if self._slots is None or len(self._pair) == 2 else found - self._slots.pair
 
     @property
     def seats(self) -> Set[int]:
-        """The seats of those members."""
-        return self.indexes if self._seats is None else self._seats.touched(self.indexes)
+        """The replica slots of those members."""
+        return self.indexes if self._slots is None else self._slots.touched(self.indexes)

@@ -1,19 +1,22 @@
-"""Withdrawal: whether a write that has met something later may be dated again (wire/promise.py).
+"""Aborts a write that conflicts with a newer timestamp, so that it can be retried with a new one.
 
-It may not where a majority has had it: a reader may have found it, and would find it again after what has replaced it.
-Answers to the write do not settle that, because a read brings what one primary has to others. So the primaries are told
-to pass it on no more, and say where it has got to. By the answers of three:
+A write that has reached a majority cannot be aborted: a reader may have seen it, and would see it again after the write
+that replaced it. The responses to the write do not settle the matter, because read repair copies a write from one
+primary to others. The proxy therefore tells the primaries to stop propagating the write and to report where it has gone
+(wire/consistency/promise.py). With three primaries:
 
-    refused  refused  refused     nobody is asked, unless a handoff has it, whose replicator may bring it
-    stored   stored   refused     a majority has it, and so it may be with one that is silent: nobody is asked
-    stored   refused  refused     two of them have to say that it went no further
-    stored   refused  not asked   the first two: one was not brought it, and the other has not given it to the third
+    rejected  rejected  rejected    No request is needed, unless a handoff has the write and may replicate it.
+    stored    stored    rejected    A majority has the write, so it cannot be aborted. The same holds if the second
+                                    primary has not responded.
+    stored    rejected  rejected    Two primaries must confirm that the write went no further.
+    stored    rejected  not sent    The first two must confirm: one has not received the write by repair, and the
+                                    other has not pushed it to the third.
 
-Whom a server names as a primary, and this proxy's ring does not, counts as one that is silent. It may have been sent
-the write as a handoff.
+A drive that a server lists as a primary, but this proxy's ring does not, counts as a primary that has not responded. It
+may have received the write as a handoff.
 
-Of a moving replica (seats.py), both members have to respond for their seat, and the seat may have the write if either
-of them may.
+For a moving replica (consistency/joint_quorum.py), both members must respond for their slot, and the slot may have the
+write if either of them may.
 """
 
 from __future__ import annotations
@@ -30,13 +33,18 @@ from objstore.wire.times import PRIMARIES, devices_in
 
 
 def reach(primaries: Set[int], holders: Set[int], answers: Mapping[int, Passage]) -> Set[int]:
-    """Who may have a write, or get it yet; ids of devices. holders: who has stored it for its proxy, or may have.
-    answers: to its withdrawal."""
-    silent = primaries - answers.keys()
-    brought = {device for device, passage in answers.items() if passage.was_brought}
-    if brought or holders & silent:
-        return holders | brought | silent  # Nobody has said where else it went from there.
-    return holders | {device for passage in answers.values() for device in passage.given & silent}
+    """Returns the IDs of the drives that may have a write or may still receive it.
+
+    holders: The drives that have stored the write for its proxy, or may have.
+    answers: The responses to the abort, by drive.
+    """
+    unresponsive = primaries - answers.keys()
+    repaired = {device for device, propagation in answers.items() if propagation.was_brought}
+    if repaired or holders & unresponsive:
+        return (
+            holders | repaired | unresponsive
+        )  # The write may have spread from there to any drive that has not responded.
+    return holders | {device for propagation in answers.values() for device in propagation.given & unresponsive}
 
 
 def is_withdrawn(
@@ -49,9 +57,12 @@ def is_withdrawn(
     *,
     use_replication: bool,
 ) -> bool:
-    """Whether no majority has had the write, or will. headers: of any request about the object.
+    """Aborts a write, and returns whether it is certain that no majority has had it or will have it.
 
-    holders: see reach. handoffs: those that have stored it, or may have."""
+    headers: The headers of any request for the object.
+    holders: The primaries that have stored the write for its proxy, or may have.
+    handoffs: The handoffs that have stored it, or may have.
+    """
     primaries, needed = {node.id for node in place.members}, majority(len(place.primaries))
     move = place.ring.moves.get(place.partition)
 
@@ -60,21 +71,21 @@ def is_withdrawn(
 
     if seat_count(holders) >= needed:
         return False
-    asked = [*plain_headers(headers), *withdrawal_of_write(stamp, sorted(primaries))]
-    calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, asked), use_replication)
-    answers: dict[int, Passage] = {}
-    answered: set[int] = set()
+    request_headers = [*plain_headers(headers), *withdrawal_of_write(stamp, sorted(primaries))]
+    calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, request_headers), use_replication)
+    responses: dict[int, Passage] = {}
+    responded: set[int] = set()
     try:
         calls.ask_all(calls.request)
         while calls.active:
             for node, head in calls.wait_for_heads():
-                # Who does not know the question brings nothing to others for a read, either.
+                # A server that does not support the request does not perform read repair either.
                 if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
-                    answers[node.id] = Passage.of(head.headers)
-                    answered.add(node.index or 0)
+                    responses[node.id] = Passage.of(head.headers)
+                    responded.add(node.index or 0)
                     primaries.update(devices_in(head.headers.get(PRIMARIES)))
-            reached = reach(primaries, holders | (handoffs & primaries), answers)
-            if calls.seats.is_majority(answered) and seat_count(reached) < needed:
+            reached = reach(primaries, holders | (handoffs & primaries), responses)
+            if calls.seats.is_majority(responded) and seat_count(reached) < needed:
                 return True
         return False
     finally:

@@ -1,4 +1,4 @@
-"""States of a write: what may become of each of its replicas, and how the whole stands. Pure; write.py drives it.
+"""The state machine of a write: the states of each slot, and the progress of the whole. Pure.
 
              ┌────────── FAILED ──────────┬──────────────────┐
              ▼                            │                  │
@@ -8,9 +8,9 @@
               ▼              ▼               ▼
             STORED        DECLINED         READY ── BODY ─▶ PINNED ─▶ STORED, DECLINED or LOST
 
-For a VACANT replica the next handoff is asked, at once. For an ASKED one whose node is silent it is asked as well: then
-two nodes are at work for the replica, and whichever answers first serves it. READY and PINNED are of writes with a body
-that goes out after its head (upload.py).
+A VACANT slot gets the next handoff at once. An ASKED slot gets one as well if its server is unresponsive; two servers
+then have the request, and the first to respond fills the slot. READY and PINNED occur only in writes whose body follows
+the head later (upload.py). replicated_write.py drives the machine.
 """
 
 from __future__ import annotations
@@ -23,73 +23,73 @@ from objstore.proxy.quorum import WriteQuorum
 
 
 class State(Enum):
-    """Of one replica."""
+    """The state of one slot."""
 
-    __hash__ = object.__hash__  # There is one of each; Enum's own is slow.
+    __hash__ = object.__hash__  # Members are singletons, and Enum's own hash is slow.
 
-    VACANT = "nobody has the request, but perhaps a silent node"
-    ASKED = "a node has the request"
-    SHARED = "that node is silent, and a handoff has the request as well"
-    READY = "a node has said 100 Continue"
-    PINNED = "a node has some of the body, or all: nobody can take its place"
-    STORED = "a node has done the write"
-    DECLINED = "a node has answered, and has not done it"
-    LOST = "nobody has the whole body"
+    VACANT = "no server has the request, except perhaps an unresponsive one"
+    ASKED = "a server has the request"
+    SHARED = "that server is unresponsive, and a handoff has the request as well"
+    READY = "a server has sent 100 Continue"
+    PINNED = "a server has some or all of the body, and cannot be replaced"
+    STORED = "a server has applied the write"
+    DECLINED = "a server has rejected the write"
+    LOST = "no server has the whole body"
 
 
 class Event(Enum):
-    """What happened to a node that is to serve a replica."""
+    """An event of a server that is meant to fill a slot."""
 
     __hash__ = object.__hash__
 
     REACHED = auto()
     CONTINUED = auto()
     BODY = auto()
-    """The body goes out: to all replicas at once."""
+    """The body is being sent, to all replicas at once."""
     STORED = auto()
     DECLINED = auto()
     FAILED = auto()
-    """It broke off, or answered 5xx."""
+    """The connection failed, or the server returned 5xx."""
     GIVEN_UP = auto()
-    """It is silent, and nobody waits for it any more. It may still do what it was asked."""
+    """The proxy has stopped waiting for the server, which may still apply the write."""
 
 
-_ANSWERED = {Event.STORED: State.STORED, Event.DECLINED: State.DECLINED}
-_WITHOUT_BODY = {**_ANSWERED, Event.CONTINUED: State.READY, Event.BODY: State.LOST}
+_RESPONDED = {Event.STORED: State.STORED, Event.DECLINED: State.DECLINED}
+_WITHOUT_BODY = {**_RESPONDED, Event.CONTINUED: State.READY, Event.BODY: State.LOST}
 TABLE: dict[State, dict[Event, State]] = {
     State.VACANT: {**_WITHOUT_BODY, Event.REACHED: State.ASKED},
     State.ASKED: {**_WITHOUT_BODY, Event.REACHED: State.SHARED, Event.FAILED: State.VACANT},
     State.SHARED: {**_WITHOUT_BODY, Event.FAILED: State.VACANT},
     State.READY: {Event.BODY: State.PINNED},
-    State.PINNED: {**_ANSWERED, Event.FAILED: State.LOST, Event.GIVEN_UP: State.LOST},
+    State.PINNED: {**_RESPONDED, Event.FAILED: State.LOST, Event.GIVEN_UP: State.LOST},
     State.STORED: {},
     State.DECLINED: {Event.STORED: State.STORED, Event.CONTINUED: State.READY, Event.REACHED: State.ASKED},
     State.LOST: {},
 }
-"""Any other event changes nothing: it is of one of two nodes, and the other one serves the replica."""
+"""Any other event leaves the state unchanged: it comes from one of two servers, and the other one fills the slot."""
 SERVED = (State.READY, State.STORED)
-"""Nobody else has to answer for the replica."""
+"""The states in which the slot needs no other server."""
 WITH_NODE = tuple(state for state in State if state not in (State.VACANT, State.LOST))
-"""Somebody has done the write, or may yet do it, and then sends the rows that the request names."""
+"""The states in which a server has applied the write or may still do so, and then sends the rows of its request."""
 
 
 class Standing(Enum):
-    """Of the whole write. It ends when everybody has answered or was given up; before that:"""
+    """The progress of a write until every server has responded or timed out."""
 
-    OPEN = "a quorum is missing: silent nodes get company, and all their time"
-    DONE = "a quorum has it: the others get a moment, and then handoffs in their place another one"
-    REFUSED = "a quorum has declined, and whoever is silent changes nothing: the others get a moment"
-    OVER = "nobody is waited for"
+    OPEN = "there is no quorum yet: unresponsive servers get a handoff and the full timeout"
+    DONE = "a quorum has the write: the others get a short wait, and then so do their handoffs"
+    REFUSED = "a quorum has rejected the write for good: the others get a short wait"
+    OVER = "no response is awaited"
 
 
 DECIDED = (Standing.DONE, Standing.REFUSED)
 LENDS = (Standing.OPEN, Standing.DONE)
-"""Silent nodes get a handoff."""
+"""The stages in which unresponsive servers get a handoff."""
 _REFUSALS = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
 def standing(quorum: WriteQuorum, awaited: Iterable[int]) -> Standing:
-    """awaited: replicas whose node may still vote."""
+    """Returns the progress of a write. `awaited` are the slots whose responses are outstanding and would count."""
     if quorum.has_success or quorum.counts_as_success:
         return Standing.DONE
     awaited = list(awaited)
@@ -99,8 +99,13 @@ def standing(quorum: WriteQuorum, awaited: Iterable[int]) -> Standing:
 
 
 def standing_before_body(needed: int, ready: int, statuses: Collection[int]) -> Standing:
-    """needed: nodes that have to be ready for the body. statuses: of those that have answered without it. One that has
-    a newer object, or one at all where none may be, speaks for all: nobody is to store this body."""
+    """Returns the progress of a write whose body has not been sent.
+
+    One server that has a newer object, or any object where none may exist, ends the write for all.
+
+    needed: The number of servers that must be ready for the body.
+    statuses: The final statuses of the servers that responded without it.
+    """
     if not _REFUSALS.isdisjoint(statuses):
         return Standing.OVER
     return Standing.DONE if ready >= needed else Standing.OPEN

@@ -1,12 +1,12 @@
-"""Leases: who may go on for a moment with what a server of this machine has told of a name.
+"""The leases that this node's servers have granted on account and container info.
 
-A proxy keeps facts of accounts and containers (who may read, which policy) instead of asking for every request. The
-server that tells them notes until when, in memory shared by all its workers, so that whoever changes the name can be
-told how long others may still go by the old facts, and acknowledges the change only then. A holder's own change waits
-for the others alone.
+A proxy caches the info of accounts and containers (ACLs, storage policy) instead of fetching it for every request. The
+server that provides the info records the lease's expiry in memory that all its workers share. When a proxy changes the
+account or container, the server reports how long other lessees may still use the old info, and the proxy acknowledges
+the change only after that. A lessee's own lease does not delay its change.
 
-Two names may share a place; a change then waits without need, a moment at most. A server that has just started does not
-know what was told before: it takes a lease for granted until it would be over.
+Two names can share a table entry, which at worst delays a change briefly. A server that has just started does not know
+its earlier leases, so it assumes one until the longest possible lease would have expired.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from objstore.runtime.shared_rows import Row, SharedRows
 
 _PLACES = 4096
 _SEVERAL = -1.0
-"""In place of a holder: more than one."""
+"""Stored as the lessee when there is more than one."""
 
 
 class Leases:
-    """Made before the workers are forked. A holder is a number from 1 to 2^52."""
+    """The lease table. Create it before forking workers. A lessee (`holder`) is a number from 1 to 2^52."""
 
     def __init__(self, place_count: int = _PLACES) -> None:
         self._count = place_count
@@ -32,26 +32,28 @@ class Leases:
         self._started_s = time.monotonic()
 
     def grant(self, name: str, holder: int, life_s: float) -> Callable[[float], None]:
-        """Before the facts are read: a change that is made meanwhile has to know. The result shortens this lease, once
-        they are known to be good for less."""
+        """Records a lease. Call this before reading the info, so that a concurrent change sees the lease.
+
+        Returns a function that shortens the lease, for info that turns out to be valid for less time.
+        """
         own = self._own
         if own is None:
             own = self._own = self._rows.take()
         place, now_s = self._place(name), time.monotonic()
         before = own[place], own[place + self._count]
         until_s = max(before[0], now_s + life_s)
-        # The holder first: a reader must not take the new time for the old holder's.
+        # Write the lessee first, so that a reader does not attribute the new expiry to the old lessee.
         own[place + self._count] = float(holder) if before[0] < now_s or before[1] == holder else _SEVERAL
         own[place] = until_s
 
         def shorten(life_s: float) -> None:
-            if own[place] == until_s:  # Nobody else got one since.
+            if own[place] == until_s:  # No other lease has been granted since.
                 own[place] = max(before[0], now_s + life_s)
 
         return shorten
 
     def left_s(self, name: str, holder: int, life_s: float) -> float:
-        """For how long others than this holder may go on; life_s: of the leases there are on such a name."""
+        """Returns the seconds until the leases of all other lessees expire. life_s is the duration of a lease."""
         place, now_s = self._place(name), time.monotonic()
         until_s = self._started_s + life_s
         for row in self._rows.rows():
@@ -67,7 +69,7 @@ _shared: Leases | None = None
 
 
 def create() -> Leases:
-    """The process' table, made on the first call. Call it before forking workers, or each has a table of its own."""
+    """Returns the process's table, creating it on the first call. Call it before forking, so that workers share it."""
     global _shared
     if _shared is None:
         _shared = Leases()

@@ -1,11 +1,11 @@
-"""Stamps: whether anything below a directory has changed since somebody compared it, told by stat() alone.
+"""Change tokens of directories, which show with a single stat() whether a directory has changed.
 
-A stamp (core/stamps.py) is made of the directory's inode and of its ctime, which moves whenever a name in it changes,
-and which no program can set back; a caller adds what else it knows of the state. A stamp made after the machine was
-started again is another one, since a power cut may undo a ctime that was seen.
+A token (core/stamps.py) consists of the directory's inode and its ctime, which changes whenever an entry changes and
+which no program can set back. The caller can add a second ctime. Tokens also differ after a reboot, because a power cut
+can undo a ctime that was already observed.
 
-What changed within the last second has no stamp (UNSETTLED): the clocks of file systems tick every few milliseconds,
-and two changes within a tick leave one ctime.
+A directory that changed within the last second has no token (UNSTABLE): file system clocks tick every few milliseconds,
+and two changes within one tick leave the same ctime.
 """
 
 from __future__ import annotations
@@ -22,15 +22,20 @@ SETTLED_S = 1.0
 
 
 def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
-    """now_s: wall time. more_ns: the ctime of something else that counts, too; 0 for nothing. Of a directory that is
-    not there as well; one that cannot be looked at has none."""
+    """Returns the directory's change token.
+
+    A missing directory has a token too. A directory that cannot be inspected has none (UNSTABLE).
+
+    now_s: The wall-clock time.
+    more_ns: The ctime of another file that is part of the state; 0 if there is none.
+    """
     try:
         found = os.stat(directory)
     except (FileNotFoundError, NotADirectoryError):
         return _packed(0, 0, 0)
     except OSError:
         return UNSETTLED
-    # A date ahead of us is as good as an old one: its next change shows, having another date.
+    # A ctime in the future is as good as an old one: the next change will set a different ctime.
     if abs(now_s - max(found.st_ctime_ns, more_ns) / 1e9) < SETTLED_S:
         return UNSETTLED
     return _packed(found.st_ino, found.st_ctime_ns, more_ns)
@@ -41,12 +46,14 @@ _MAX = (1 << 64) - 1
 
 
 def _packed(inode: int, changed_ns: int, more_ns: int) -> bytes:
-    """Thousands a minute are made by a node at rest: no digest. Times only grow, so that their sum changes with each;
-    the factor keeps one from making up for the other."""
+    """Packs a token without hashing it, because an idle node computes thousands of tokens a minute.
+
+    Times only increase, so their sum changes with each of them. The factor keeps one from cancelling out the other.
+    """
     return _pack(inode & 0xFFFFFFFFFFFF | _boot() << 48, changed_ns * 3 + more_ns & _MAX)
 
 
 @lru_cache(maxsize=1)
 def _boot() -> int:
-    """16 bits of this run of the machine, never 0."""
+    """Returns 16 bits of the kernel's boot ID, never 0."""
     return zlib.crc32(Path("/proc/sys/kernel/random/boot_id").read_bytes()) & 0xFFFF | 1

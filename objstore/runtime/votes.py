@@ -1,20 +1,21 @@
-"""Votes: of which partitions a drive surely has all that it has acknowledged.
+"""The sync state of a drive: the partitions for which it has every write that it has acknowledged.
 
-A drive that was emptied or replaced, that was restored from an older copy, or that was away for longer than deletions
-are remembered, still answers. So does one to which the rings have brought a partition a moment ago. What it answers is
-true of what it holds, but "not found" means nothing there: such a copy has no vote in a majority until all others have
-brought it what they have (replication/catching_up.py). Its servers say so with each answer (wire/times.py).
+A drive still responds after it was emptied, replaced or restored from an older copy, or was offline for longer than
+tombstones are kept. So does a drive to which the ring has just assigned a partition. The data that such a drive returns
+is valid, but its "not found" proves nothing. The replica is stale: it does not count towards a majority until all other
+replicas have backfilled it (replication/catching_up.py). Its servers report this in every response
+(wire/consistency/times.py).
 
-    <drive>/votes/<datadir>        <mark> <count of the ring's partitions> <seconds since 1970>
-                                   <partition> <partition> …                    those of which it has a vote
-    <drive>/votes/new              empty: the drive was added to rings that others were in, and has no other votes
+    <drive>/votes/<datadir>        <marker> <partition count of the ring> <Unix time in seconds>
+                                   <partition> <partition> …                    the partitions that are in sync
+    <drive>/votes/new              empty: the drive joined existing rings, and is stale unless a file says otherwise
     <recon_cache_path>/votes-<drive>-<datadir>
-                                   <mark> <inode> <mark> <inode>                of the last two <drive>/votes/<datadir>
+                                   <marker> <inode> <marker> <inode>            the last two <drive>/votes/<datadir>
 
-A mark is random. What is remembered elsewhere tells one drive from another: where that is a file that is not on the
-drive, the drive was emptied; where it is another file, the drive's came from a copy. Where nothing is remembered the
-drive's file counts alone. A drive with none of these was never marked, and votes as it always did. Other releases and
-Swift know nothing of these files, and leave them alone.
+A marker is random. The record in recon_cache_path is kept off the drive, so it identifies the drive: if the drive lacks
+the recorded file, it was emptied, and if it has a different file, it was restored from a copy. Without a record, the
+drive's own file is trusted. A drive with none of these files is untracked and counts as in sync. Other releases and
+Swift ignore these files.
 """
 
 from __future__ import annotations
@@ -30,16 +31,21 @@ from objstore.runtime.fs import Fs
 DIRECTORY = "votes"
 _NEW = "new"
 REMEMBERED_S = 604_800.0
-"""For how long deletions are remembered, unless the settings say otherwise."""
+"""The default time for which tombstones are kept."""
 WITHOUT_VOTE = "without_vote"
-"""What a replicator counts in a pass: partitions that have none yet."""
+"""The name of the replicator's counter of partitions that are still stale after a pass."""
 _MARK_BYTES = 8
 
 
 @dataclass(frozen=True, slots=True)
 class Ballot:
-    """What a drive has votes for. partitions: as paths have them. count: of the ring's partitions, then; 0: no ring was
-    asked yet. mark: "" where no file says so. written_s: wall time."""
+    """The partitions for which one drive is in sync.
+
+    partitions: Partition numbers as they appear in paths.
+    count: The partition count of the ring when the state was written; 0 if no ring has been consulted yet.
+    mark: The marker of the file; "" if the state does not come from a file.
+    written_s: The wall-clock time of writing.
+    """
 
     partitions: frozenset[str] = frozenset()
     count: int = 0
@@ -47,7 +53,8 @@ class Ballot:
     written_s: float = 0.0
 
     def under(self, count: int) -> frozenset[str]:
-        """The partitions as a ring of so many names them: each becomes two when their number is doubled."""
+        """Returns the partitions as numbered by a ring with `count` partitions. Doubling the count splits each in
+        two."""
         if count == self.count:
             return self.partitions
         if count != 2 * self.count:
@@ -57,16 +64,20 @@ class Ballot:
 
 NONE = Ballot()
 _File = tuple[int, int]
-"""Inode and time of change: another one for each file that was written."""
+"""The inode and modification time, which differ for every file that is written."""
 
 
 class Votes:
-    """Of one kind of data on the drives of a node. A drive's file has one writer, its replicator."""
+    """Reads and writes the sync state of one data directory on a node's drives. Only a drive's replicator writes it."""
 
     def __init__(
         self, drives: Path | str, memory: Path | str, datadir: str, clock: Clock, remembered_s: float = REMEMBERED_S
     ) -> None:
-        """drives: the directory in which each has its own. memory: the node's recon_cache_path."""
+        """Stores the locations of the files.
+
+        drives: The directory that contains the drives.
+        memory: The node's recon_cache_path.
+        """
         self._drives = os.path.realpath(drives)
         self._memory = os.path.realpath(memory)
         self._datadir = datadir
@@ -75,25 +86,25 @@ class Votes:
         self._known: dict[str, tuple[_File, Ballot]] = {}
 
     def has(self, drive: str, partition: str) -> bool:
-        """Asked with every answer: costs a stat()."""
+        """Returns whether the drive is in sync for the partition. Every response calls this; it costs one stat()."""
         ballot = self.ballot(drive)
         return ballot is None or partition in ballot.partitions
 
     def ballot(self, drive: str) -> Ballot | None:
-        """None for a drive that was never marked."""
+        """Returns the drive's sync state, or None if the drive is untracked."""
         try:
             found = os.stat(self._path(drive))
         except OSError:
-            return NONE if self._was_marked(drive) else None
+            return NONE if self._is_tracked(drive) else None
         except ValueError:
-            return NONE  # A name with NUL, from a request that is about to be refused for it.
+            return NONE  # The name contains NUL, and the request is about to be rejected for that.
         known = self._known.get(drive)
         if known is None or known[0] != (found.st_ino, found.st_mtime_ns):
             return self._read(drive)
         return known[1]
 
     def write(self, fs: Fs, drive: str, ballot: Ballot) -> Ballot:
-        """Durably; as it is there, with a mark of its own. Blocks. Raises OSError."""
+        """Writes the state durably and returns it with its new marker. Blocks. Raises OSError."""
         ballot = replace(ballot, mark=secrets.token_hex(_MARK_BYTES), written_s=self._clock.now().seconds)
         head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
         text = f"{head}\n{' '.join(sorted(ballot.partitions, key=int))}\n"
@@ -108,10 +119,11 @@ class Votes:
                 inode = os.fstat(fd).st_ino
             finally:
                 os.close(fd)
-            # First, so that whoever reads the new file finds it remembered. The one before is good until then.
+            # Record the new file first, so that a reader of it finds the record. The previous file stays valid until
+            # the rename.
             if os.path.isdir(self._memory):
-                before = (self._remembered(drive) or [])[:2]
-                fs.replace_file(self._memory_of(drive), " ".join([ballot.mark, str(inode), *before]).encode())
+                before = (self._recorded(drive) or [])[:2]
+                fs.replace_file(self._record_path(drive), " ".join([ballot.mark, str(inode), *before]).encode())
             fs.rename_durable(temporary, path)
         except BaseException:
             fs.unlink(temporary)
@@ -119,7 +131,7 @@ class Votes:
         return ballot
 
     def _read(self, drive: str) -> Ballot:
-        """NONE for what is no file of this drive, or too old."""
+        """Reads the drive's file. Returns NONE if it is unreadable, belongs to another drive or is too old."""
         try:
             with open(self._path(drive), encoding="ascii") as file:
                 found = os.fstat(file.fileno())
@@ -127,22 +139,22 @@ class Votes:
                 ballot = Ballot(frozenset(file.readline().split()), int(count), mark, float(written_s))
         except (OSError, ValueError):
             return NONE
-        remembered = self._remembered(drive)
-        if remembered is not None and [mark, str(found.st_ino)] not in (remembered[:2], remembered[2:]):
+        recorded = self._recorded(drive)
+        if recorded is not None and [mark, str(found.st_ino)] not in (recorded[:2], recorded[2:]):
             return NONE
         if self._clock.now().seconds - ballot.written_s > self._remembered_s:
             return NONE
         self._known[drive] = (found.st_ino, found.st_mtime_ns), ballot
         return ballot
 
-    def _was_marked(self, drive: str) -> bool:
+    def _is_tracked(self, drive: str) -> bool:
         new = f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}"
-        return os.access(new, os.F_OK) or os.access(self._memory_of(drive), os.F_OK)
+        return os.access(new, os.F_OK) or os.access(self._record_path(drive), os.F_OK)
 
-    def _remembered(self, drive: str) -> list[str] | None:
-        """None where nothing is."""
+    def _recorded(self, drive: str) -> list[str] | None:
+        """Returns the fields of the record in recon_cache_path, or None if there is no record."""
         try:
-            with open(self._memory_of(drive), encoding="ascii") as file:
+            with open(self._record_path(drive), encoding="ascii") as file:
                 return file.read().split()
         except (OSError, ValueError):
             return None
@@ -150,12 +162,12 @@ class Votes:
     def _path(self, drive: str) -> str:
         return f"{self._drives}/{drive}/{DIRECTORY}/{self._datadir}"
 
-    def _memory_of(self, drive: str) -> str:
+    def _record_path(self, drive: str) -> str:
         return f"{self._memory}/{DIRECTORY}-{drive}-{self._datadir}"
 
 
 def withhold(fs: Fs, drive: Path) -> None:
-    """The drive has no votes: whatever the rings bring to it has to arrive first. Blocks. Raises OSError."""
+    """Marks the drive as stale, so that every partition assigned to it is backfilled first. Blocks. Raises OSError."""
     directory = str(drive / DIRECTORY)
     fs.make_directories(directory)
     for name in os.listdir(directory):

@@ -1,37 +1,41 @@
-"""Layer 1: what the servers of a cluster say to each other, a module for each message. Pure.
+"""The messages between the servers of a cluster, with one module for each message. Pure.
 
-    server asked         for what                                                module
-    any                  what requests of all kinds have in common               request
-                         the cluster and the server that a request is meant for  identity
-    object               PUT of an object                                        object_put
-                         POST, DELETE                                            object_change
-                         GET, HEAD                                               object_read
-                         writes only while it is as it was seen                  promise
-                         several small requests as one                           batch, collect
-    container            PUT, POST, DELETE of a container                        container_change
-                         how a container is                                      container_info
-                         the row of an object                                    container_update
-                         where the rows of a large container lie                 shard_range
-    account              how an account is                                       account_info
-                         the row of a container                                  account_update
+    recipient        message                                                   module
+    any server       the parts that all requests share                         request
+                     the cluster and the server that a request is meant for    identity
+    object server    PUT of an object                                          object_put
+                     POST and DELETE                                           object_change
+                     GET and HEAD                                              object_read
+                     several small requests in one                             batch, collect
+    container server PUT, POST and DELETE of a container                       container_change
+                     the state of a container                                  container_info
+                     the row of an object                                      container_update
+                     the shards of a large container                           shard_range
+    account server   the state of an account                                   account_info
+                     the row of a container                                    account_update
+    other messages   the servers to which a row must be sent                   update_targets
+    a system account the queue of objects to be deleted                        expiry_queue
 
-    replication          of a partition of objects: what differs                 replicate_objects
-                         and bringing what is lacking                            ssync
-                         of an account's or container's database                 replicate_database
-                         whether the copies of many partitions are alike         summaries
-                         whether copies have changed since they were compared    stamps
-                         bringing all there is to a copy that may lack something catch_up
-    consistent reads     how new a copy is, and making copies level              times
-                         how long a proxy may go by what it knows                lease
-    conditional writes   that nothing comes between a look and the write         promise
+The folder replication/ holds:
 
-    in other messages    servers to which a row is to be sent                    update_targets
-    a system's account   the queue of objects that are to be deleted             expiry_queue
+    replicate_objects     the suffix hashes of a partition of objects
+    ssync                 the transfer of missing objects
+    replicate_database    the replication of an account's or a container's database
+    summaries             the comparison of many partitions in one request
+    change_tokens         the check whether partitions have changed since they were compared
 
-Each module has the facts of the protocol, the message as a typed value, and both directions: made for the sender, read
-by the receiver. The protocol is OpenStack Swift's: HTTP/1.1, `METHOD /device/partition/account[/container[/object]]`.
-What is ours alone has `Objstore` in its header's name, which Swift's servers ignore, or a method of its own, which they
-answer with 405. doc/formats/servers.md has the protocol as a whole.
+The folder consistency/ holds:
 
-Names of headers are lower case where they are looked up; values are WSGI strings (core/headers.py).
+    times                 the version of a replica, and read repair
+    lease                 the time for which a proxy may use cached info
+    promise               promises for conditional writes, and the abort of a write
+    backfill              the transfer of all data to a stale replica
+
+Each module documents its part of the protocol, represents the message as a typed value, and has both the sender's
+encoder and the receiver's parser. The protocol is OpenStack Swift's: HTTP/1.1 with `METHOD
+/device/partition/account[/container[/object]]`. objstore's extensions use either headers with `Objstore` in their
+names, which Swift's servers ignore, or their own methods, which Swift's servers reject with 405. doc/formats/servers.md
+describes the whole protocol.
+
+Header names are in lower case where they are looked up. Values are WSGI strings (core/headers.py).
 """

@@ -1,16 +1,16 @@
-"""How an account is: headers of every answer that an account server gives to HEAD and GET of one that is there.
+"""The state of an account: the headers of an account server's response to HEAD and GET of an existing account.
 
     X-Account-Container-Count, X-Account-Object-Count, X-Account-Bytes-Used
-    X-Account-Storage-Policy-<name>-Container-Count, …      the same of each policy; its name in lower case
-    X-Timestamp, X-Put-Timestamp                            when its database was made, and when it was last put
-    X-Account-Meta-…, X-Account-Sysmeta-…                   what is stored with it
+    X-Account-Storage-Policy-<name>-Container-Count, …      the same for each policy, whose name is in lower case
+    X-Timestamp, X-Put-Timestamp                            the creation of the database, and the last PUT
+    X-Account-Meta-…, X-Account-Sysmeta-…                   the stored metadata
 
 A request with X-Backend-Objstore-For-Clients: yes gets usage in which hidden containers are part of the container that
 they belong to (db/hidden_containers.py). Swift's proxy does not send it, because it adds the bytes of versions itself.
 
-A 404 says that this server knows nothing of the account. With X-Account-Status: Deleted it was deleted, and clients see
-410. The two are different things: a wrong 404 makes updaters quarantine containers. The same header has the 403 to a
-PUT of an account that was deleted, and the 204 to its DELETE.
+A plain 404 means that this server has no record of the account. A 404 with X-Account-Status: Deleted means that the
+account was deleted, and clients get 410. The distinction matters, because a wrong 404 makes updaters quarantine
+containers. The same header accompanies the 403 for a PUT of a deleted account, and the 204 for an account's DELETE.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def is_for_clients(header: Header) -> bool:
 
 
 def usage(containers: int, objects: int, bytes_used: int, policy_name: str | None = None) -> dict[str, str]:
-    """What is in an account, or in its containers of one policy."""
+    """Returns the usage headers of an account, or of its containers with one policy."""
     prefix = _PREFIX if policy_name is None else wsgi_of(f"{_OF_POLICY}{policy_name.lower()}")
     return {
         f"{prefix}-container-count": str(containers),

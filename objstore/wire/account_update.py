@@ -1,15 +1,15 @@
-"""The row of a container in its account: to an account server, from the container's server or the container-updater.
+"""The row of a container in its account, which a container server or the container-updater sends to an account server.
 
     PUT /device/partition/account/container
-        X-Put-Timestamp, X-Delete-Timestamp    of the container; 0: never
-        X-Object-Count, X-Bytes-Used           0 of a shard: its root has the rows' sums
+        X-Put-Timestamp, X-Delete-Timestamp    the container's timestamps; 0 means never
+        X-Object-Count, X-Bytes-Used           0 for a shard, because its root reports the totals
         X-Backend-Storage-Policy-Index
-        X-Account-Override-Deleted: yes        an account that is deleted takes the row, too
-    201; 204: the container is deleted; 404: there is no such account
+        X-Account-Override-Deleted: yes        store the row even if the account is deleted
+    201; 204 if the container is deleted; 404 if the account does not exist
 
-A container server sends it while it answers the PUT or DELETE of the container, to the servers that request names
-(update_targets.py), and later when the counts have changed. The updater repeats what was not acknowledged. A container
-of which all replicas of the account say 404 is taken for an orphan: a wrong 404 destroys.
+A container server sends the row while it handles a PUT or DELETE of the container, to the servers named in that request
+(update_targets.py). It sends it again later when the counts have changed, and the updater repeats unacknowledged
+updates. If all replicas of the account return 404, the container is treated as an orphan, so a wrong 404 destroys data.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ OVERRIDE_DELETED = "x-account-override-deleted"
 
 
 class AccountUpdate(NamedTuple):
-    """Timestamps are text, as the container's database has them: "0" for one that was never set."""
+    """A container's row. Timestamps are text as in the container's database, where "0" means never."""
 
     put_timestamp: str
     delete_timestamp: str
@@ -43,7 +43,7 @@ class AccountUpdate(NamedTuple):
 
 
 def decode(header: Header) -> AccountUpdate:
-    """Raises BadRequest."""
+    """Parses the row from request headers. Raises BadRequest."""
     return AccountUpdate(
         _stored_time(header, "x-put-timestamp"),
         _stored_time(header, "x-delete-timestamp"),
@@ -58,6 +58,6 @@ def overrides_deleted(header: Header) -> bool:
 
 
 def _stored_time(header: Header, name: str) -> str:
-    """One that was never set stays "0", which sorts before every other."""
+    """Returns a timestamp in its stored form. An unset one stays "0", which sorts before all others."""
     text = required(header, name)
     return text if text == "0" else time(name, text).internal

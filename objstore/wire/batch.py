@@ -1,15 +1,17 @@
-"""BATCH: several HEADs and DELETEs of objects by one request. Ours alone; other servers answer 405. Pure.
+"""BATCH: several HEADs and DELETEs of objects in one request. This is an extension; other servers return 405. Pure.
 
-    BATCH /device/partition                   of the first of them
-    Name: value                               headers of each of them
-    [[method, path, {name: value}], ...]      JSON; path: /device/partition/account/container/object, percent-encoded;
-                                              its own headers, lower-case names
+    BATCH /device/partition                   the drive and partition of the first item
+    Name: value                               headers that apply to every item
+
+    [[method, path, {name: value}], ...]      JSON; path is /device/partition/account/container/object,
+                                              percent-encoded; the item's own headers have lower-case names
 
     200
-    [[status, {name: value}], ...]            JSON, in that order: what each would be answered by itself, without a body
 
-Each is carried out for itself, some at the same time: one that fails says nothing of the others. Used by
-peers/batch_client and object/handlers/batch.
+    [[status, {name: value}], ...]            JSON, in the same order: each item's own response, without a body
+
+The items are executed independently, some of them concurrently, and the failure of one implies nothing about the
+others. peers/batch_client.py sends the request and object/handlers/batch.py handles it.
 """
 
 from __future__ import annotations
@@ -25,9 +27,9 @@ METHOD = "BATCH"
 METHODS = ("HEAD", "DELETE")
 REQUESTS_AT_MOST = 64
 QUESTION_BYTES = 1 << 20
-"""Above the longest question: names of 64 objects and their containers, every byte of them escaped."""
+"""This exceeds the longest request: 64 object and container names with every byte escaped."""
 ANSWER_BYTES = 1 << 23
-"""Above the longest answer to expect: 64 objects with all the metadata that a client may give one, escaped."""
+"""This exceeds the longest expected response: 64 objects with the most metadata that a client may set, escaped."""
 _NAME = re.compile(r"[!#$%&'*+\-.^_`|~0-9a-z]+")
 _VALUE = re.compile(r"[^\0-\x1f\x7f\u0100-\U0010ffff]*")
 _PATH = re.compile(r"/[\x21-\x7e]+")
@@ -35,7 +37,7 @@ _EXPECTED = "expected a JSON list of [method, path, headers]"
 
 
 class Item(NamedTuple):
-    """One request. headers: lower-case names, values as WSGI strings."""
+    """One request. Header names are in lower case, and values are WSGI strings."""
 
     method: str
     path: str
@@ -43,7 +45,7 @@ class Item(NamedTuple):
 
 
 class Answered(NamedTuple):
-    """One answer. headers: lower-case names."""
+    """One response. Header names are in lower case."""
 
     status: int
     headers: dict[str, str]
@@ -54,7 +56,7 @@ def question(items: Sequence[Item]) -> bytes:
 
 
 def parse_question(body: bytes) -> list[Item]:
-    """Raises BadRequest: nothing of it is carried out."""
+    """Parses a request body. Raises BadRequest, in which case no item is executed."""
     try:
         items = [Item(*row) for row in json.loads(body)]
     except (ValueError, TypeError, RecursionError):
@@ -67,10 +69,10 @@ def parse_question(body: bytes) -> list[Item]:
         if item.method not in METHODS:
             raise BadRequest(f"{item.method[:40]!r} in a batch; expected one of {', '.join(METHODS)}")
         if not _PATH.fullmatch(item.path):
-            raise BadRequest(f"{item.path[:80]!r} is no percent-encoded path")
+            raise BadRequest(f"{item.path[:80]!r} is not a percent-encoded path")
         for name, value in item.headers.items():
             if not _NAME.fullmatch(name) or not isinstance(value, str) or not _VALUE.fullmatch(value):
-                raise BadRequest(f"{name!r:.80}: {value!r:.80} is no header")
+                raise BadRequest(f"{name!r:.80}: {value!r:.80} is not a valid header")
     return items
 
 
@@ -79,16 +81,16 @@ def answer(answers: Sequence[Answered]) -> bytes:
 
 
 def parse_answer(body: bytes, count: int) -> list[Answered]:
-    """Raises ValueError for what no honest server answers to so many requests."""
+    """Parses the response to `count` requests. Raises ValueError if it is invalid."""
     try:
-        answers = [Answered(*row) for row in json.loads(body)]
+        responses = [Answered(*row) for row in json.loads(body)]
     except (TypeError, RecursionError) as error:
-        raise ValueError(f"no list of [status, headers]: {error}") from None
-    if len(answers) != count:
-        raise ValueError(f"{len(answers)} answers to {count} requests")
-    for each in answers:
+        raise ValueError(f"not a list of [status, headers]: {error}") from None
+    if len(responses) != count:
+        raise ValueError(f"{len(responses)} responses to {count} requests")
+    for each in responses:
         if type(each.status) is not int or not 200 <= each.status <= 599 or not isinstance(each.headers, dict):
-            raise ValueError(f"{each!r:.200} is no answer")
+            raise ValueError(f"{each!r:.200} is not a valid response")
         if not all(isinstance(value, str) for value in each.headers.values()):
-            raise ValueError(f"{each.headers!r:.200} are no headers")
-    return answers
+            raise ValueError(f"{each.headers!r:.200} are not valid headers")
+    return responses

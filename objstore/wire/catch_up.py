@@ -1,16 +1,18 @@
-"""A replica that may have lost something asks the others to bring it all that they have. Ours alone; of objects,
-containers and accounts. Pure.
+"""Backfill: a stale replica requests all data from another replica. Pure.
 
-    > REPLICATE /device/partition                            the first of them
+This is an extension, and applies to objects, containers and accounts.
+
+    > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-catch-up
-    > X-Objstore-To: 17                                      who asks: the id of its device
-    > 12 15 20                                               partitions, at most PARTITIONS_MAX
-    < 200, the same Content-Type
-    < 12 20                                                  those of which it has now all that the server has
+    > X-Objstore-To: 17                                      the ID of the requesting drive
+    > 12 15 20                                               at most PARTITIONS_MAX partitions
 
-What is left takes longer than an answer may, and the replicators are at it; or the server's own ring does not have the
-asker among the primaries yet. The question comes again. Servers of Swift, and older ones of ours, take it for another
-one, and answer without that Content-Type.
+    < 200, the same Content-Type
+    < 12 20                                                  those for which the requester now has all the server's data
+
+A partition is omitted if it takes longer than one response may, in which case the replicators continue with it, or if
+the server's ring does not yet list the requester as a primary. The requester then repeats the request. Swift's servers
+and earlier releases mistake it for another request, and respond without this Content-Type.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ CONTENT_TYPE = "application/x-objstore-catch-up"
 PARTITIONS_MAX = 1000
 BYTES_MAX = PARTITIONS_MAX * 11
 ANSWER_S = 5.0
-"""How long the server works on one answer; the partition at hand may take it somewhat longer."""
+"""How long the server works on one response. It may take somewhat longer to finish the current partition."""
 
 
 def is_question(header: Header) -> bool:
@@ -34,7 +36,7 @@ def is_question(header: Header) -> bool:
 
 
 def headers_of(device_id: int) -> list[tuple[str, str]]:
-    """Of the question."""
+    """Returns the headers of the request."""
     return [("Content-Type", CONTENT_TYPE), (title(TO), str(device_id))]
 
 
@@ -43,17 +45,17 @@ def encode(partitions: Iterable[int]) -> bytes:
 
 
 def asked(header: Header, body: bytes) -> tuple[int, list[int]]:
-    """(id of the device, partitions). Raises BadRequest."""
+    """Returns the requester's drive ID and the partitions. Raises BadRequest."""
     devices, names = devices_in(header(TO)), body.split()
     if len(devices) != 1 or not 0 < len(names) <= PARTITIONS_MAX:
         raise BadRequest(f"expected {TO} with one device, and 1 to {PARTITIONS_MAX} partitions")
     if not all(name.isdigit() and len(name) < 11 for name in names):
-        raise BadRequest("expected numbers of partitions")
+        raise BadRequest("expected partition numbers")
     return devices[0], [int(name) for name in names]
 
 
 def confirmed(wanted: Collection[int], headers: Mapping[str, str], body: bytes) -> frozenset[int] | None:
-    """Of an answer 200; None of who does not understand the question."""
+    """Returns the partitions that a 200 response confirms, or None if the server does not support backfill."""
     if headers.get("content-type") != CONTENT_TYPE:
         return None
     return frozenset(int(name) for name in body.split() if name.isdigit() and len(name) < 11) & frozenset(wanted)

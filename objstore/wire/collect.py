@@ -1,18 +1,22 @@
-"""COLLECT: several small objects of one device by one request. Ours alone; other servers answer 405. Pure.
+"""COLLECT: several small objects of one drive in one request. This is an extension; other servers return 405. Pure.
 
-    COLLECT /device/partition                 partition: of the first object
-    X-Backend-Storage-Policy-Index: 0         of all of them
-    [[partition, name, etag, size], ...]      JSON; name: /account/container/object
+    COLLECT /device/partition                 the partition of the first object
+    X-Backend-Storage-Policy-Index: 0         the policy of all objects
+
+    [[partition, name, etag, size], ...]      JSON; name is /account/container/object
 
     200
-    X-Objstore-Here: 1011...                  whether it is here: a digit for each, in that order
-    the bodies of those that are, one after the other
+    X-Objstore-Here: 1011...                  one digit per object, in order: 1 if it is here
 
-An object is "here" when what a GET would answer is exactly that body: it has this ETag and size, has not expired, and
-nothing in its metadata makes a filter read it as something else. Every body is checked against its checksum before a
-byte of it is sent. Up to HELD_BYTES in all, before the answer: what is damaged is not here. Above, one by one, each
-before its turn: the answer is cut before what is damaged. Whoever asked gets by a GET what is not here or does not
-come. Used by proxy/collect and object/handlers/collect.
+    the bodies of those objects, back to back
+
+An object is "here" if a GET would return exactly that body: it has this ETag and size, has not expired, and has no
+metadata that makes a filter interpret it. Every body is verified against its checksum before its first byte is sent. If
+the bodies total at most HELD_BYTES, all are verified before the response, and a damaged one is reported as not here.
+Otherwise each is verified just before it is sent, and the response is truncated before a damaged one. The requester
+uses a GET for every object that is not here or does not arrive.
+
+proxy/filter_services/small_objects.py sends the request and object/handlers/collect.py handles it.
 """
 
 from __future__ import annotations
@@ -27,17 +31,17 @@ METHOD = "COLLECT"
 HERE = "x-objstore-here"
 OBJECTS_AT_MOST = 16
 OBJECT_BYTES = 1 << 20
-"""The largest object that is collected: larger ones a GET does not check before it answers either."""
+"""The largest object that is collected. A GET does not verify larger objects before responding either."""
 HELD_BYTES = 1 << 20
-"""So much at most, of all objects, is held in memory at either end. What is more passes through."""
+"""The most bytes of all bodies that either side holds in memory. Larger responses are streamed."""
 QUESTION_BYTES = 1 << 18
-"""Above the longest question: names of 16 objects and their containers, every byte of them escaped."""
-_MEANINGS = ("x-object-manifest", "x-static-large-object")
+"""This exceeds the longest request: 16 object and container names with every byte escaped."""
+_MANIFEST_HEADERS = ("x-object-manifest", "x-static-large-object")
 _SYSMETA = ("x-object-sysmeta-", "x-object-transient-sysmeta-")
 
 
 class Wanted(NamedTuple):
-    """An object as the one who asks knows it. name: /account/container/object, text; etag: without quotes."""
+    """An object as the requester expects it. name is /account/container/object as text, and etag has no quotes."""
 
     partition: str
     name: str
@@ -50,7 +54,7 @@ def question(wanted: Sequence[Wanted]) -> bytes:
 
 
 def parse_question(body: bytes) -> list[Wanted]:
-    """Raises BadRequest."""
+    """Parses a request body. Raises BadRequest."""
     try:
         rows = json.loads(body)
         wanted = [Wanted(*row) for row in rows]
@@ -68,12 +72,15 @@ def parse_question(body: bytes) -> list[Wanted]:
 
 
 def is_plain(headers: Mapping[str, str], own: str) -> bool:
-    """Whether stored metadata (lower-case names) means nothing to any filter. own: the server's own system metadata."""
-    return not any(name in _MEANINGS or (name.startswith(_SYSMETA) and name != own) for name in headers)
+    """Returns whether no filter interprets this stored metadata, whose names are in lower case.
+
+    own: The name of the server's own sysmeta header, which is ignored.
+    """
+    return not any(name in _MANIFEST_HEADERS or (name.startswith(_SYSMETA) and name != own) for name in headers)
 
 
 def here(are_here: Iterable[bool]) -> str:
-    """The value of the header HERE."""
+    """Returns the value of the HERE header."""
     return "".join("1" if is_here else "0" for is_here in are_here)
 
 
@@ -82,19 +89,22 @@ def total_bytes(wanted: Iterable[Wanted]) -> int:
 
 
 def are_here(digits: str, length: int, wanted: Sequence[Wanted]) -> list[bool]:
-    """Which objects an answer brings. digits: the value of HERE; length: of its body, in bytes. Raises ValueError for
-    what no honest server answers."""
+    """Returns which objects a response contains. Raises ValueError if the response is invalid.
+
+    digits: The value of the HERE header.
+    length: The size of the response body, in bytes.
+    """
     if len(digits) != len(wanted) or not set(digits) <= {"0", "1"}:
         raise ValueError(f"{digits[:80]!r} does not say which of {len(wanted)} objects are here")
     found = [digit == "1" for digit in digits]
     announced = total_bytes(each for each, is_here in zip(wanted, found, strict=True) if is_here)
     if announced != length:
-        raise ValueError(f"the body has {length} bytes, the objects that are here {announced}")
+        raise ValueError(f"the body has {length} bytes, but the announced objects have {announced}")
     return found
 
 
 def split(data: memoryview, wanted: Sequence[Wanted], found: Sequence[bool]) -> list[memoryview | None]:
-    """The bodies, as parts of data; None for what is not here. found: by are_here()."""
+    """Returns the bodies as views of `data`, with None for absent objects. `found` is the result of are_here()."""
     bodies: list[memoryview | None] = []
     position = 0
     for each, is_here in zip(wanted, found, strict=True):

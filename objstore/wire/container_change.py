@@ -1,24 +1,27 @@
-"""PUT, POST and DELETE of a container: from a proxy or a daemon (>) to a container server (<).
+"""PUT, POST and DELETE of a container, from a proxy or a daemon (>) to a container server (<).
 
-    > X-Account-Host, …                            where the container's row is to be sent (update_targets.py)
-    > X-Backend-Storage-Policy-Index               PUT: the policy that its owner wants
-    > X-Backend-Storage-Policy-Default             PUT, without the other: what a new container gets; one that is there
-                                                     keeps its own
-    > X-Backend-No-Timestamp-Update: true          POST: changes metadata alone
-    > X-Container-Sysmeta-Objstore-Posted          beside it: the timestamp of a client's POST, for Last-Modified
-    < PUT: 201; 202: it was there; 409: it has another policy, or was deleted later
+    > X-Account-Host, …                            the update targets for the container's row (update_targets.py)
+    > X-Backend-Storage-Policy-Index               PUT: the policy that the owner has requested
+    > X-Backend-Storage-Policy-Default             PUT without that header: the policy for a new container; an
+                                                     existing container keeps its own
+    > X-Backend-No-Timestamp-Update: true          POST: change only the metadata
+    > X-Container-Sysmeta-Objstore-Posted          with it: the timestamp of a client's POST, for Last-Modified
+
+    < PUT: 201; 202 if it existed; 409 if it has another policy or was deleted later
     < POST: 204, 404
-    < DELETE: 204, 404; 409: it is not empty, or was put later
-    < PUT, DELETE: 404, too, where all account servers say that there is no such account
+    < DELETE: 204, 404; 409 if it is not empty or has a later PUT
+    < PUT, DELETE: also 404 if all account servers report that the account does not exist
 
-    > X-Container-Sysmeta-Closed: yes              POST: somebody is about to delete it (proxy/container_deletion.py);
-                                                     empty: not any more
+Strong consistency adds:
 
-    > X-Backend-Objstore-Final: yes                its date is after all that was acknowledged, and stays
-    < PUT: 202 where it was deleted later, DELETE: 204 where it was put later. Those came at the same time, and after it
-    < PUT, DELETE: X-Objstore-Listed (update_targets.py), and no 404 for want of an account
+    > X-Container-Sysmeta-Closed: yes              POST: a proxy is about to delete the container
+                                                     (proxy/consistency/container_deletion.py); empty reopens it
+    > X-Backend-Objstore-Final: yes                the timestamp follows all acknowledged changes and will not change
 
-A row or a shard range makes the container that it is for in an account of the system's own, and with
+    < PUT: 202 after a later DELETE; DELETE: 204 after a later PUT. The later change was concurrent and follows this one
+    < PUT, DELETE: X-Objstore-Listed (update_targets.py), and no 404 for a missing account
+
+A row or a shard range creates its container if that is in a system account, or if the request has
 
     > X-Backend-Auto-Create: true
 """
@@ -35,22 +38,22 @@ from objstore.wire.request import of_policy
 POLICY_DEFAULT = "x-backend-storage-policy-default"
 _KEEPS_TIMESTAMP = "x-backend-no-timestamp-update"
 OF_METADATA = (title(_KEEPS_TIMESTAMP), "true")
-"""The header of a POST that makes no container which was deleted meanwhile."""
+"""The header of a POST that must not revive a container that has been deleted in the meantime."""
 POSTED = "x-container-sysmeta-objstore-posted"
 _FINAL = "x-backend-objstore-final"
 FINAL = (title(_FINAL), "yes")
 CLOSED, OPEN = ("X-Container-Sysmeta-Closed", "yes"), ("X-Container-Sysmeta-Closed", "")
 ABANDONED_S = 60.0
-"""What has not been taken back from a deleted container within this time stays, and so does the container."""
+"""Objects that are not rolled back from a deleted container within this time stay, and restore the container."""
 
 
 def is_closed(headers: Mapping[str, str]) -> bool:
-    """headers: of a container server's answer, where metadata is named as it is stored."""
+    """Returns whether a container server's response shows a closed container. Names must be spelled as stored."""
     return is_true(headers.get(CLOSED[0]))
 
 
 def policy(wanted: int | None, default: int) -> tuple[str, str]:
-    """The header of a PUT. wanted: by the owner; None: any."""
+    """Returns the policy header of a PUT. `wanted` is the owner's choice, or None for any policy."""
     return (title(POLICY_DEFAULT), str(default)) if wanted is None else of_policy(wanted)
 
 

@@ -1,20 +1,20 @@
-"""How a container is: headers of every answer that a container server gives to HEAD and GET of one.
+"""The state of a container: the headers of a container server's response to HEAD and GET.
 
-    X-Backend-Timestamp             internal timestamps: when its database was made,
-    X-Backend-Put-Timestamp         when the container was put,
-    X-Backend-Delete-Timestamp      deleted,
-    X-Backend-Status-Changed-At     and when it became what it is, or got its policy
+    X-Backend-Timestamp             the creation of the database; these four are internal timestamps
+    X-Backend-Put-Timestamp         the last PUT of the container
+    X-Backend-Delete-Timestamp      the last DELETE
+    X-Backend-Status-Changed-At     the last change of its existence or its policy
     X-Backend-Storage-Policy-Index
 
-A 404 has them, too: of a container that is deleted, or all zero, with policy 0, where there is no database of it. Any
-other answer has also
+A 404 has these headers too. They describe the deleted container, or are all zero, with policy 0, if there is no
+database. Every other response also has:
 
     X-Container-Object-Count, X-Container-Bytes-Used, X-Timestamp, X-Put-Timestamp
     X-Container-Read, -Write, -Sync-Key, -Sync-To, X-Versions-Location, X-Container-Meta-…, X-Container-Sysmeta-…
-    X-Backend-Sharding-State                 anything but unsharded: rows may lie in databases of shards
+    X-Backend-Sharding-State                 unless this is unsharded, rows may be in the databases of shards
     X-Backend-Objstore-Has-Shards: yes       this replica's state is unsharded, but sharding has begun elsewhere
-    X-Backend-Record-Type                    of a listing: object, or shard, for ranges
-    X-Backend-Record-Storage-Policy-Index    of a listing: the policy of the objects in it
+    X-Backend-Record-Type                    in a listing: object, or shard for ranges
+    X-Backend-Record-Storage-Policy-Index    in a listing: the policy of the listed objects
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ RECORD_POLICY = "x-backend-record-storage-policy-index"
 
 
 class History(NamedTuple):
-    """What one replica knows of a container. Internal timestamps, as text."""
+    """The timestamps and policy that one replica has for a container. Timestamps are in internal form, as text."""
 
     created_at: str = ZERO.internal
     put_timestamp: str = ZERO.internal
@@ -85,12 +85,12 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
 
 
 def was_deleted(headers: Mapping[str, str]) -> bool:
-    """Whether it was deleted after it was last put."""
+    """Returns whether the container's last DELETE is later than its last PUT."""
     return headers.get(DELETED, "") > headers.get(_PUT, "")
 
 
 def last_modified(headers: Mapping[str, str]) -> str | None:
-    """The HTTP date of the last POST if that came after the last PUT; None if the server's Last-Modified is right."""
+    """Returns the HTTP date of the last POST if that followed the last PUT; None if Last-Modified is already right."""
     if POSTED not in headers:
         return None
     posted = timestamp_in(headers, POSTED)
@@ -102,7 +102,7 @@ def deleted_at(headers: Mapping[str, str]) -> Timestamp:
 
 
 def row(headers: Mapping[str, str]) -> AccountUpdate:
-    """What its account is to know of it."""
+    """Returns the container's row for its account."""
     info = decode(0, headers)
     put, deleted = timestamp_in(headers, _PUT), deleted_at(headers)
     never_or_when = deleted.internal if deleted.is_set() else "0"
@@ -110,7 +110,7 @@ def row(headers: Mapping[str, str]) -> AccountUpdate:
 
 
 def settings(info: ContainerInfo) -> list[tuple[str, str]]:
-    """All that its owner has set, as headers of a PUT that sets it again."""
+    """Returns the headers of a PUT that restores all of the container's settings."""
     values = {
         "X-Container-Read": info.read_acl,
         "X-Container-Write": info.write_acl,
@@ -127,19 +127,19 @@ def settings(info: ContainerInfo) -> list[tuple[str, str]]:
 
 
 def known_policy(headers: Mapping[str, str]) -> int | None:
-    """The container's policy; None where the server has no database of it, or does not say."""
+    """Returns the container's policy, or None if the server has no database or does not report the policy."""
     index = headers.get(POLICY_INDEX, "")
     has_database = headers.get("x-backend-timestamp", ZERO.internal) != ZERO.internal
     return int(index) if has_database and index.isascii() and index.isdigit() and len(index) < 10 else None
 
 
 def sharding_state(headers: Mapping[str, str]) -> str:
-    """The state of the container as a whole, which can be ahead of the state of the replica that responded."""
+    """Returns the state of the container as a whole, which can be ahead of that of the responding replica."""
     return "sharding" if HAS_SHARDS in headers else headers.get(SHARDING_STATE, "unsharded")
 
 
 def is_sharded(headers: Mapping[str, str]) -> bool:
-    """Whether rows lie in databases of shards, or are on their way there."""
+    """Returns whether the rows are in the databases of shards, or are being moved there."""
     return sharding_state(headers) in SHARDED_STATES
 
 
@@ -148,6 +148,6 @@ def may_be_sharded(headers: Mapping[str, str]) -> bool:
 
 
 def lists_objects_of(headers: Mapping[str, str], policy_index: int) -> bool:
-    """Whether a listing is of a policy's objects. Older servers do not say, and list what they were asked for."""
+    """Returns whether a listing contains objects of this policy. Older servers omit the headers and are trusted."""
     policy = headers.get(RECORD_POLICY, str(policy_index))
     return headers.get(RECORD_TYPE, "object") == "object" and policy == str(policy_index)

@@ -1,18 +1,20 @@
-"""The row of an object for its container's listing: to a container server, from whoever has changed the object.
+"""The row of an object in its container's listing, which the process that changed the object sends to a container
+server.
 
-    PUT or DELETE /device/partition/account/container/object     one row; no body
-        X-Timestamp                 of the object's data, or of its tombstone
-        X-Size, X-Content-Type, X-Etag                           PUT alone
-        X-Content-Type-Timestamp, X-Meta-Timestamp               PUT after a POST to the object
-        X-Backend-Storage-Policy-Index                           where the object is stored
-    201, 204; 404: no such database; 301: the row belongs to a shard, see Redirect
+    PUT or DELETE /device/partition/account/container/object     one row, without a body
+        X-Timestamp                 the timestamp of the object's data or of its tombstone
+        X-Size, X-Content-Type, X-Etag                           only in a PUT
+        X-Content-Type-Timestamp, X-Meta-Timestamp               in the PUT that follows a POST to the object
+        X-Backend-Storage-Policy-Index                           the policy in which the object is stored
+    201, 204; 404 if there is no such database; 301 if the row belongs to a shard (see Redirect)
 
-    UPDATE /device/partition/account/container                   several rows of one policy: all are taken, or none
-        a JSON list of rows as the container's table has them
-    202; no redirects: rows of a container that is being sharded go one by one
+    UPDATE /device/partition/account/container                   several rows of one policy, stored atomically
+        a JSON list of rows with the columns of the container's table
+    202; there are no redirects, so the rows of a container that is being sharded are sent singly
 
-The object server sends the row before it answers the change itself. What it cannot send it keeps on disk as an async
-pending, which the object-updater sends. Rows of the system's queues have no object, and are sent by who queues them.
+The object server sends the row before it responds to the change. It saves a row that it cannot send on disk as an async
+pending, which the object-updater sends later. Rows of the system's queues have no object, and the process that queues
+them sends them.
 """
 
 from __future__ import annotations
@@ -31,23 +33,27 @@ from objstore.wire.request import POLICY_INDEX
 
 DELETED_TYPE, DELETED_ETAG = "application/deleted", "noetag"
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
-"""Of a row without an object: the MD5 of nothing."""
+"""The ETag of a row without an object: the MD5 of the empty string."""
 
 UNSHARDED = frozenset({"", "unsharded"})
-"""Sharding states of a container whose rows are all in its own database; "": from servers that do not know shards."""
+"""The sharding states of a container that holds all its rows. Servers without sharding support report ""."""
 
 
 class Cause(NamedTuple):
-    """The request that has changed the object, for the logs of container servers."""
+    """The request that changed the object, for the logs of container servers."""
 
     transaction_id: str = ""
     referer: str = ""
 
 
 class ContainerUpdate(NamedTuple):
-    """op: PUT or DELETE. account, container, obj: the name whose row it is. timestamp: of the data, or the tombstone.
+    """The row of one object.
 
-    content_type is a WSGI string. content_type_timestamp and meta_timestamp: set when a POST makes the row.
+    op: PUT or DELETE.
+    account, container, obj: The name of the object.
+    timestamp: The timestamp of the data or of the tombstone.
+    content_type: A WSGI string.
+    content_type_timestamp, meta_timestamp: Set if the row results from a POST.
     """
 
     op: str
@@ -69,11 +75,11 @@ class ContainerUpdate(NamedTuple):
 
     @property
     def changed_at(self) -> Timestamp:
-        """What orders updates of one name: when the metadata changed, else the data."""
+        """The timestamp that orders the updates of one name: that of the metadata, or else that of the data."""
         return self.meta_timestamp or self.timestamp
 
     def headers(self) -> dict[str, str]:
-        """Of the request that carries this row alone."""
+        """Returns the headers of a request that carries only this row."""
         result = {"x-timestamp": self.timestamp.internal}
         if not self.is_delete:
             result["x-size"] = str(self.size)
@@ -91,7 +97,7 @@ class ContainerUpdate(NamedTuple):
         return result
 
     def item(self) -> dict[str, object]:
-        """This row in the list of an UPDATE: a row of the container's table without ROWID."""
+        """Returns this row as an item of an UPDATE: a row of the container's table without ROWID."""
         typed_at = self.content_type_timestamp or self.timestamp
         is_delete = self.is_delete
         return {
@@ -106,11 +112,11 @@ class ContainerUpdate(NamedTuple):
 
 
 def update_request(updates: Sequence[ContainerUpdate]) -> tuple[dict[str, str], bytes]:
-    """(headers, body) of the UPDATE with these rows, which are of one container and one policy."""
+    """Returns the headers and body of an UPDATE with these rows, which must share a container and a policy."""
     first = updates[0]
     headers = {
         "content-type": "application/json",
-        # A container that is made for them is as old as the newest.
+        # If the request creates the container, it gets the timestamp of the newest row.
         "x-timestamp": max(update.timestamp for update in updates).internal,
         POLICY_INDEX: str(first.policy_index),
     }
@@ -120,8 +126,11 @@ def update_request(updates: Sequence[ContainerUpdate]) -> tuple[dict[str, str], 
 
 
 def decode(op: str, names: tuple[str, str, str], header: Header, policy_index: int) -> ContainerUpdate:
-    """The row that headers() made. names: account, container, object. policy_index: as the receiver understands the
-    header. Raises BadRequest."""
+    """Parses the row that headers() encoded. Raises BadRequest.
+
+    names: The account, container and object.
+    policy_index: The policy, as the receiver has interpreted its header.
+    """
     timestamp = time("x-timestamp", required(header, "x-timestamp"))
     cause = Cause(header("x-trans-id") or "", header("referer") or "")
     if op == "DELETE":
@@ -138,14 +147,21 @@ def decode(op: str, names: tuple[str, str, str], header: Header, policy_index: i
 
 KEPT_OVERRIDE = "x-object-sysmeta-container-update-override-"
 SENT_OVERRIDE = "x-backend-container-update-override-"
-"""Begin the names of headers and footers of a PUT that have the row say another size, content-type or etag than the
-object has: of encrypted objects, links, large objects. The ones are kept with the object, and win over the others."""
+"""The prefixes of PUT headers and footers that override the size, content type or ETag in the row.
+
+Encrypted objects, symlinks and large objects use them. KEPT_OVERRIDE is stored with the object and takes precedence
+over SENT_OVERRIDE.
+"""
 ROW_ETAG = f"{KEPT_OVERRIDE}etag"
 
 
 def listed(size: int, stored: Mapping[str, str], sent: Header = lambda name: None) -> tuple[int, str, str]:
-    """(size, content type, etag) in the row of an object. size: of its data. stored: its headers. sent: those of its
-    PUT."""
+    """Returns the size, content type and ETag for an object's row.
+
+    size: The size of the object's data.
+    stored: The object's stored headers.
+    sent: The headers of its PUT.
+    """
     size_text, content_type, etag = [
         sent(SENT_OVERRIDE + name) if (kept := stored.get(KEPT_OVERRIDE + name)) is None else kept
         for name in ("size", "content-type", "etag")
@@ -158,11 +174,13 @@ def listed(size: int, stored: Mapping[str, str], sent: Header = lambda name: Non
 
 
 class Redirect(NamedTuple):
-    """The answer 301 to a row that belongs to a shard of the container. container_path: account/container of the shard.
-    timestamp: of several redirects the newest counts.
+    """The 301 response to a row that belongs to a shard of the container.
 
-    Only who sends ACCEPTS_REDIRECT is redirected; from anybody else the container takes the row, and brings it to the
-    shard later.
+    Only a sender of ACCEPTS_REDIRECT is redirected. From other senders, the container accepts the row and moves it to
+    the shard later.
+
+    container_path: The shard, as account/container.
+    timestamp: Orders several redirects; the newest applies.
     """
 
     container_path: str
@@ -177,8 +195,10 @@ def accepts_redirect(header: Header) -> bool:
 
 
 def redirect_headers(redirect: Redirect, obj: str, header: Header) -> dict[str, str] | None:
-    """Of the answer. header: of the request; None: its sender does not know that locations are percent-encoded, and
-    this one has to be."""
+    """Returns the headers of the response, given those of the request.
+
+    Returns None if the location needs percent-encoding and the sender does not support that.
+    """
     plain = f"/{redirect.container_path}/{obj}"
     location = quoted(plain)
     if location != plain and not is_true(header("x-backend-accept-quoted-location")):
@@ -191,7 +211,7 @@ def redirect_headers(redirect: Redirect, obj: str, header: Header) -> dict[str, 
 
 
 def redirect_of(headers: Mapping[str, str]) -> Redirect | None:
-    """None when the answer makes no sense: the row then stays where it is."""
+    """Parses a redirect. Returns None if it is invalid, in which case the row stays where it is."""
     location = headers.get("location", "")
     try:
         if is_true(headers.get("x-backend-location-is-quoted")):
@@ -213,7 +233,7 @@ def _time(header: Header, name: str) -> Timestamp | None:
 
 
 def text_if_utf8(wsgi_text: str) -> str:
-    """Text of a WSGI string; bytes that are not UTF-8 stay what they look like, a row must not fail for them."""
+    """Decodes a WSGI string as UTF-8. Invalid bytes leave it unchanged, because they must not make a row fail."""
     try:
         return text_of(wsgi_text)
     except InvalidName:

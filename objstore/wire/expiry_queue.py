@@ -1,16 +1,18 @@
-"""The queue of objects that are to be deleted: its entries, from whoever has the time of a deletion to the expirer.
+"""The entries of the expiry queue, which tell the expirer when to delete objects.
 
-An entry is a row without an object in a container of a system account (container_update.py), size 0, policy 0:
+An entry is a row without an object, of size 0 and policy 0, in a container of a system account (container_update.py):
 
     .expiring_objects / 1795219165 / 1795238402-AUTH_a/photos/cat.jpg
-    account             container    when, and the object
+    account             container    the time and the object
 
-    text/plain;swift_expirer_bytes=<size>    to be deleted at that second, if the object's X-Delete-At still says so
-    application/async-deleted                to be deleted as it was at that time, which has five decimals, whatever its
-                                             X-Delete-At says; a later object stays
+The content type gives the kind of entry:
 
-The container is named after the day, less 0 to 99 seconds by the hash of the object's name: so the rows of a day are
-spread over a hundred containers, and everybody finds the same one.
+    text/plain;swift_expirer_bytes=<size>    delete the object at that second, if its X-Delete-At still matches
+    application/async-deleted                delete the object as of that time, which has five decimals, regardless
+                                             of its X-Delete-At; a later object is kept
+
+The container's name is the start of the day minus 0 to 99 seconds, chosen by the hash of the object's name. A day's
+rows are thus spread over a hundred containers, and every node computes the same one.
 """
 
 from __future__ import annotations
@@ -30,8 +32,11 @@ _SPREAD = 100
 
 @dataclass(frozen=True, slots=True)
 class ExpiryQueue:
-    """account_name: without its leading dot. divisor_s: seconds of expiry per container. Both, like the secrets, the
-    same on every node."""
+    """Builds the entries of the queue. All fields must be the same on every node.
+
+    account_name: The queue's account, without its leading dot.
+    divisor_s: The seconds of expiry time that share a container.
+    """
 
     secrets: HashSecrets
     account_name: str = "expiring_objects"
@@ -42,40 +47,49 @@ class ExpiryQueue:
         return f".{self.account_name}"
 
     def container(self, delete_at_s: int, account: str, container: str, obj: str) -> str:
-        """Of the entry for an object."""
+        """Returns the name of the container for an object's entry."""
         spread = int(self.secrets.hash_path(account, container, obj), 16) % _SPREAD
         return f"{max(0, min(delete_at_s, MAX_DELETE_AT) // self.divisor_s * self.divisor_s - spread):010d}"
 
     def expiry(
         self, delete_at_s: int, names: tuple[str, str, str], size: int, at: Timestamp, written_at: Timestamp
     ) -> ContainerUpdate:
-        """The entry of an object that expires. names: account, container, object. size: of the object. at: of the
-        request that set the time; written_at: of the object's data."""
+        """Returns the entry of an object that expires.
+
+        names: The account, container and object.
+        size: The size of the object.
+        at: The timestamp of the request that set the expiry time.
+        written_at: The timestamp of the object's data.
+        """
         return ContainerUpdate(
             "PUT", *self._place(delete_at_s, names), _POLICY, at,
             0, f"text/plain;swift_expirer_bytes={size}", EMPTY_ETAG, content_type_timestamp=written_at,
         )  # fmt: skip
 
     def removal(self, delete_at_s: int, names: tuple[str, str, str], at: Timestamp) -> ContainerUpdate:
-        """Takes the entry of expiry() out: the object was deleted, or expires at another time."""
+        """Returns the row that removes the entry of expiry(), after the object was deleted or its expiry changed."""
         return ContainerUpdate("DELETE", *self._place(delete_at_s, names), _POLICY, at)
 
     def deletion(self, as_of: Timestamp, names: tuple[str, str, str], at: Timestamp) -> ContainerUpdate:
-        """An entry that has an object deleted as it is at `as_of`. at: of the entry."""
+        """Returns an entry that deletes an object as of `as_of`. `at` is the timestamp of the entry."""
         container = self.container(int(as_of.seconds), *names)
         name = f"{as_of.normal}-{'/'.join(names)}"
         return ContainerUpdate("PUT", self.account, container, name, _POLICY, at, 0, _DELETION, EMPTY_ETAG)
 
     def _place(self, delete_at_s: int, names: tuple[str, str, str]) -> tuple[str, str, str]:
-        """account, container and name of the entry."""
+        """Returns the account, container and name of the entry."""
         name = f"{min(delete_at_s, MAX_DELETE_AT):010d}-{'/'.join(names)}"
         return self.account, self.container(delete_at_s, *names), name
 
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """An entry as the expirer reads it. entry: its name, for removing it. at: when the object is to go.
-    is_unconditional: whatever its X-Delete-At says."""
+    """An entry as the expirer reads it.
+
+    entry: The entry's name, which is needed to remove it.
+    at: The time at which the object is to be deleted.
+    is_unconditional: Whether the object's X-Delete-At is ignored.
+    """
 
     entry: str
     at: Timestamp
@@ -90,7 +104,7 @@ class Task:
 
 
 def task_of(entry: str, content_type: str = "") -> Task | None:
-    """None for a name that is not an entry of the queue; it is left alone."""
+    """Parses an entry. Returns None for a name that is not a queue entry, which the expirer then ignores."""
     when, dash, path = entry.partition("-")
     parts = path.split("/", 2)
     if not dash or len(parts) != 3 or not all(parts):

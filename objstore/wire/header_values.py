@@ -1,4 +1,4 @@
-"""Reading the headers of a message: what is missing or makes no sense is a BadRequest that names the header. Pure."""
+"""Parsers for header values. A missing or invalid value raises a BadRequest that names the header. Pure."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from objstore.core.errors import BadRequest, InvalidTimestamp
 from objstore.core.timestamp import Timestamp
 
 Header = Callable[[str], str | None]
-"""The value of a header by its lower-case name; None: it is missing."""
+"""Returns the value of a header, given its lower-case name, or None if it is missing."""
 
 NUMBER_MAX = (1 << 63) - 1
-"""What SQLite holds as an integer: a larger one would fail every merge of the rows that wait with it."""
+"""SQLite's largest integer. A larger value would make every merge of the pending rows fail."""
 _DIGITS_MAX = 40
-"""Python reads some thousands of digits, and refuses more."""
+"""Python refuses to parse integers with more than a few thousand digits."""
 
 
 def required(header: Header, name: str) -> str:
@@ -24,27 +24,27 @@ def required(header: Header, name: str) -> str:
 
 
 def number(name: str, text: str) -> int:
-    """A whole number that a database can hold."""
+    """Parses an integer that a database can store."""
     digits = text.removeprefix("-")
     if not (digits.isascii() and digits.isdigit()):
         raise BadRequest(f"{name} {text[:40]!r} is not a whole number")
     try:
         value = int(text)
-    except ValueError:  # Thousands of digits, which Python does not read.
+    except ValueError:  # The number has more digits than Python parses.
         value = NUMBER_MAX + 1
     if abs(value) > NUMBER_MAX:
-        raise BadRequest(f"{name} {text[:40]!r} is more than there can be")
+        raise BadRequest(f"{name} {text[:40]!r} is out of range")
     return value
 
 
 def count(headers: Mapping[str, str], name: str) -> int:
-    """In an answer; 0 where it has none, or one that makes no sense."""
+    """Returns a count from a response, or 0 if the header is missing or invalid."""
     text = headers.get(name, "0")
     return int(text) if text.isascii() and text.isdigit() and len(text) < _DIGITS_MAX else 0
 
 
 def under(headers: Mapping[str, str], prefix: str) -> dict[str, str]:
-    """Headers whose names begin so, by the rest of their names."""
+    """Returns the headers whose names start with the prefix, keyed by the rest of their names."""
     return {name[len(prefix) :]: value for name, value in headers.items() if name.startswith(prefix)}
 
 

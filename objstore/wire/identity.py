@@ -27,24 +27,25 @@ CLUSTER = "x-backend-objstore-cluster"
 
 _ID_BYTES = 8
 _ITERATIONS = 10_000
-"""A few milliseconds, once per process. The cost slows down anyone who tests guessed secrets against an ID."""
+"""This takes a few milliseconds, once per process, and slows down the testing of guessed secrets against an ID."""
 
 
 @lru_cache(maxsize=16)
 def cluster_id(secrets: HashSecrets) -> str:
-    """16 hex digits, derived one-way from the hash path secrets, which all nodes share and which never change.
+    """Returns 16 hex digits, derived one-way from the hash path secrets, which all nodes share and which never change.
 
-    Drive labels store the result, so the derivation must stay the same in every release."""
+    Drive labels store the result, so the derivation must stay the same in every release.
+    """
     material = b"%d:%s%s" % (len(secrets.prefix), secrets.prefix, secrets.suffix)
     return hashlib.pbkdf2_hmac("sha256", material, b"objstore cluster id", _ITERATIONS, _ID_BYTES).hex()
 
 
 def target_header(cluster: str, address: str) -> tuple[str, str]:
-    """address: host:port, as the ring has it."""
+    """Returns the header. `address` is host:port as in the ring."""
     return TARGET, f"{cluster} {address}"
 
 
 def parse_target(value: str) -> tuple[str, str]:
-    """(cluster ID, address). Fields that a later release may append are ignored."""
+    """Returns the cluster ID and the address. Fields that a later release may append are ignored."""
     cluster, _, rest = value.partition(" ")
     return cluster, rest.partition(" ")[0]

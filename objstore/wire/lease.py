@@ -1,17 +1,17 @@
-"""How long a proxy may go by what it knows of an account or a container.
+"""Leases, which bound how long a proxy may use cached account and container info.
 
-Every request needs such facts (who may read, which policy), so proxies keep them for a moment. A HEAD or TIMES with
+Every request needs this info (ACLs, storage policy), so proxies cache it briefly. A HEAD or TIMES request with
 
-    X-Backend-Objstore-Holder: <number of the proxy's machine>
+    X-Backend-Objstore-Holder: <ID of the proxy's node>
 
-is a lease: the server notes that this machine may go by the answer for LEASE_S, or for ABSENT_S where it is 404. That a
-container is closed (container_change.py) is good for nobody but who has asked. A PUT, POST or DELETE of the name, with
-the same header, is answered with
+takes a lease. The server records that this lessee may use the response for LEASE_S, or for ABSENT_S if it is a 404. A
+response that shows a closed container (wire/container_change.py) is valid only for the request that received it. If
+other lessees may still use the old info, the response to a PUT, POST or DELETE with the same header has
 
     X-Objstore-Leased: <seconds>
 
-where others may still go by what was before; the proxy acknowledges the change when they are over. Of any majority that
-was asked and any that has changed, one server is in both, so none is overlooked.
+and the proxy acknowledges the change only after that time. The majority that granted a lease and the majority that
+stored the change share a server, so no lease is missed.
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ LEASE_S, ABSENT_S = 1.0, 0.1
 
 
 def holder_of(text: str | None) -> int | None:
-    """None for who asks without a lease."""
+    """Returns the lessee's ID, or None for a request without a lease."""
     return int(text) if text and text.isascii() and text.isdigit() and len(text) < 16 else None
 
 
 def leased(seconds: float) -> dict[str, str]:
-    """Of an answer."""
+    """Returns the response header that reports the remaining time of the leases."""
     return {LEASED: f"{seconds:.3f}"} if seconds > 0 else {}
 
 
 def seconds_leased(headers: Mapping[str, str]) -> float:
-    """For how long others may still go by what was before; never more than a lease lasts."""
+    """Returns how long other lessees may still use the old info, which is at most LEASE_S."""
     try:
         return min(max(0.0, float(headers.get(LEASED, "0"))), LEASE_S)
     except ValueError:

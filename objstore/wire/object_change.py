@@ -1,21 +1,23 @@
-"""POST and DELETE of an object, and what they have in common with PUT (object_put.py): from a proxy or a daemon (>) to
-an object server (<).
+"""POST and DELETE of an object, from a proxy or a daemon (>) to an object server (<).
 
-    > X-Timestamp                                   of the change: on every copy the latest counts, whatever comes first
-    > X-Delete-At: <seconds>                        PUT, POST: when the object expires
-    > X-If-Delete-At: <seconds>                     DELETE: only an object that expires then, else 412
-    > X-Backend-Clean-Expiring-Object-Queue: f      leave the queue's entry of an old X-Delete-At to others; else this
-                                                    server takes it out (expiry_queue.py)
-    > X-Backend-Next-Part-Power: <number>           the ring is about to have 2^number partitions: the file gets a
-                                                    second name in its future one
-    > X-Backend-Replication: true                   a copy of what is elsewhere: no rows are sent, it may have expired
-    > X-Backend-Replication-Headers: <name> …       with it: these are stored, whatever the server allows
+Some of these headers also apply to PUT (object_put.py).
+
+    > X-Timestamp                                   the time of the change; the latest wins, in any order of arrival
+    > X-Delete-At: <seconds>                        PUT, POST: the object's expiry time
+    > X-If-Delete-At: <seconds>                     DELETE: only if the object has this expiry time; otherwise 412
+    > X-Backend-Clean-Expiring-Object-Queue: f      leave the queue entry of an old X-Delete-At to other servers;
+                                                    without it, this server removes the entry (expiry_queue.py)
+    > X-Backend-Next-Part-Power: <number>           the ring will soon have 2^number partitions, so the file gets a
+                                                    second link in its future partition
+    > X-Backend-Replication: true                   a replicated copy: no rows are sent, and it may have expired
+    > X-Backend-Replication-Headers: <name> …       with it: headers to store even if the server does not allow them
+
     < POST: 202, 404, 409
-    < DELETE: 204; 404: there was nothing, and the tombstone is written all the same; 409
-    < X-Backend-Timestamp                           of what counts now; with 409 it is later than the request
-    < X-Backend-Content-Type                        of the object
+    < DELETE: 204; 404 if there was no object, although the tombstone is written; 409
+    < X-Backend-Timestamp                           the current timestamp; with 409, it is later than the request's
+    < X-Backend-Content-Type                        the object's content type
 
-Where the rows of a change go: update_targets.py.
+update_targets.py describes where the rows of a change are sent.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ def cleans_queue(header: Header) -> bool:
 
 
 def next_part_power(header: Header) -> int | None:
-    """None: the ring keeps its partitions."""
+    """Returns the next part power, or None if the ring's partition count is not changing."""
     text = header(NEXT_PART_POWER) or ""
     if not (text.isascii() and text.isdigit()):
         return None
@@ -52,7 +54,8 @@ def next_part_power(header: Header) -> int | None:
 
 
 def expiration(at: Timestamp, *, is_unconditional: bool = False) -> dict[str, str]:
-    """Headers of the DELETE of an object that was to go at that time. The expirer removes its entry by itself."""
+    """Returns the headers for the DELETE of an object that expired at this time. The expirer removes the entry
+    itself."""
     headers = {"x-timestamp": at.normal, CLEANS_QUEUE: "no"}
     if not is_unconditional:
         headers["x-if-delete-at"] = at.normal
@@ -60,11 +63,11 @@ def expiration(at: Timestamp, *, is_unconditional: bool = False) -> dict[str, st
 
 
 def if_delete_at(header: Header) -> int | None:
-    """Seconds; None: the object may expire when it likes. Raises BadRequest."""
+    """Returns the required expiry time in seconds, or None if there is no such condition. Raises BadRequest."""
     text = header("x-if-delete-at")
     if text is None:
         return None
-    # Swift's own expirer says it with decimals.
+    # Swift's expirer sends the value with decimals.
     seconds, _, decimals = text.partition(".")
     if not (text.isascii() and seconds.isdigit() and (not decimals or decimals.isdigit())):
         raise BadRequest("Bad X-If-Delete-At header value")

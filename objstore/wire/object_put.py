@@ -1,23 +1,25 @@
-"""PUT of an object: from a proxy (>) to an object server (<).
+"""PUT of an object, from a proxy (>) to an object server (<).
 
-The proxy sends all headers of the client; the server keeps metadata, system metadata and what its allowed_headers name.
-A small body follows its head at once, with its MD5 as Etag. With any other the proxy waits until the server wants it,
-and what is known only at the end travels behind the body, in footers:
+The proxy forwards the client's headers. The server stores metadata, system metadata and the headers in its
+allowed_headers. A small body follows the head at once, with its MD5 as Etag. For any other body the proxy waits for 100
+Continue, and values that are known only at the end follow the body as footers:
 
     > PUT /device/partition/account/container/object
     > Transfer-Encoding: chunked
     > Expect: 100-continue
     > X-Backend-Obj-Metadata-Footer: yes
     > X-Backend-Obj-Multipart-Mime-Boundary: <boundary>
-    > X-Backend-Obj-Content-Length: <bytes of the object>    where they are known
+    > X-Backend-Obj-Content-Length: <bytes of the object>    if the size is known
     > X-Backend-Obj-Multiphase-Commit: yes                   two phases, for erasure coding
-    > X-Backend-Objstore-Crc: yes                            ours: the footers can have a CRC32C
-    < 100 Continue                                           or a refusal, 409, 412, 507, before any body is sent
-    < X-Obj-Metadata-Footer: yes                             without it: send the bare body, or nothing
+    > X-Backend-Objstore-Crc: yes                            extension: the footers can have a CRC32C
+
+    < 100 Continue                                           or an error (409, 412, 507) before any body is sent
+    < X-Obj-Metadata-Footer: yes                             without it, the proxy sends the plain body or nothing
     < X-Obj-Multiphase-Commit: yes
-    < X-Objstore-Crc: yes                                    ours: a CRC32C is checked, and the Etag believed
-    < X-Objstore-Targets: yes                                ours: the footers may name more update targets
-    < X-Objstore-Dates: yes                                  ours: X-Objstore-Timestamp there may date the object later
+    < X-Objstore-Crc: yes                                    extension: the CRC32C is verified and the Etag trusted
+    < X-Objstore-Targets: yes                                extension: the footers may name more update targets
+    < X-Objstore-Dates: yes                                  extension: they may set a later X-Objstore-Timestamp
+
     > --<boundary>
     > X-Document: object body
     >
@@ -28,12 +30,13 @@ and what is known only at the end travels behind the body, in footers:
     >
     > {"Etag": …, "X-Objstore-Body-Crc32c": …, "X-Object-Sysmeta-…": …}
     > --<boundary>--
-    < 201 Created; 409: what is stored is as new; 422: the body or the footers are not what they should be
 
-In two phases the last line is an open --<boundary>, which ends the chunked body. A second 100 Continue says that all of
-it is on disk, and a second chunked body, X-Document: put commit, gives the object its name.
+    < 201 Created; 409 if the stored object is at least as new; 422 if the body or the footers fail verification
 
-Lines end with CRLF; the CRLF before a boundary belongs to it.
+With two phases, the last line is an open --<boundary>, which ends the chunked body. A second 100 Continue reports that
+all data is on disk, and a second chunked body with X-Document: put commit makes the object visible.
+
+Lines end with CRLF. The CRLF before a boundary belongs to the boundary.
 """
 
 from __future__ import annotations
@@ -56,7 +59,7 @@ _CRLF = b"\r\n"
 
 
 class Framing(NamedTuple):
-    """What the head of a PUT says of a body with footers. length: bytes of the object; None: not known."""
+    """The framing of a body with footers, as the head declares it. length is the object's size, or None if unknown."""
 
     boundary: str
     length: int | None
@@ -80,7 +83,7 @@ class Framing(NamedTuple):
 
 
 def framing_of(header: Header) -> Framing | None:
-    """None: the body comes bare. Raises BadRequest."""
+    """Parses the framing from request headers. Returns None for a plain body. Raises BadRequest."""
     if not is_true(header("x-backend-obj-metadata-footer")):
         return None
     boundary = header("x-backend-obj-multipart-mime-boundary")
@@ -91,14 +94,20 @@ def framing_of(header: Header) -> Framing | None:
 
 
 def object_length(header: Header) -> int | None:
-    """Bytes of the object in a chunked body, where the sender knows them."""
+    """Returns the size of the object in a chunked body, if the sender has declared it."""
     text = header("x-backend-obj-content-length") or ""
     return int(text) if text.isascii() and text.isdigit() else None
 
 
 class Offers(NamedTuple):
-    """What a server says in its 100 Continue: whether it commits in two phases, takes footers, believes their Etag
-    beside a CRC32C, sends rows to targets that they name, and takes the date that they give."""
+    """The capabilities that a server announces in its 100 Continue.
+
+    commit: It commits in two phases.
+    footers: It accepts footers.
+    crc: It trusts their Etag if they have a CRC32C.
+    targets: It sends rows to update targets that the footers name.
+    dates: It accepts a timestamp in the footers.
+    """
 
     commit: bool = False
     footers: bool = False
@@ -124,12 +133,12 @@ _OFFERS = (
 
 
 def opening(boundary: str) -> bytes:
-    """What comes before the object."""
+    """Returns the bytes that precede the object."""
     return f"--{boundary}\r\nX-Document: object body\r\n\r\n".encode("latin-1")
 
 
 def ending(boundary: str, footers: Mapping[str, str]) -> bytes:
-    """What comes behind the object."""
+    """Returns the bytes that follow the object."""
     document = json.dumps(footers).encode()
     checksum = hashlib.md5(document, usedforsecurity=False).hexdigest().encode()
     return b"\r\n--%b\r\nX-Document: object metadata\r\nContent-MD5: %b\r\n\r\n%b\r\n--%b--" % (
@@ -138,7 +147,7 @@ def ending(boundary: str, footers: Mapping[str, str]) -> bytes:
 
 
 class Source(Protocol):
-    """http.body.RequestBody, as far as it is used here."""
+    """The part of http.body.RequestBody that this module uses."""
 
     def readinto(self, buffer: memoryview, /) -> int: ...
 
@@ -146,18 +155,18 @@ class Source(Protocol):
 
 
 class BadFooters(BadRequest):
-    """The footer document is missing or not what its checksum says."""
+    """The footer document is missing or malformed."""
 
 
 class FooterChecksumMismatch(Exception):
-    """The footers are not the bytes their Content-MD5 was made of."""
+    """The footers do not match their Content-MD5."""
 
 
 class FramedBody:
-    """Reads a body with footers. First readinto() until it gives 0, then footers(), then finish()."""
+    """Reads a body with footers. Call readinto() until it returns 0, then footers(), then finish()."""
 
     def __init__(self, source: Source, framing: Framing) -> None:
-        """Where the length of the object is known nothing is searched for the boundary."""
+        """If the framing has the object's length, the data is not searched for the boundary."""
         self._source = source
         self._first = b"--" + framing.boundary.encode("latin-1")
         self._delimiter = _CRLF + self._first
@@ -168,7 +177,7 @@ class FramedBody:
         self._is_begun = False
 
     def readinto(self, view: memoryview) -> int:
-        """Bytes of the object into view, at least one; 0 at the end of the object."""
+        """Reads at least one byte of the object into `view` and returns the count, or 0 at the end of the object."""
         if not self._is_begun:
             self._begin()
         if self._is_body_done:
@@ -176,12 +185,12 @@ class FramedBody:
         return self._search(view) if self._remaining is None else self._count(view, self._remaining)
 
     def read_some(self, size: int) -> bytes:
-        """As readinto(), at most size bytes of the object."""
+        """Returns at most `size` bytes of the object, or b"" at its end."""
         block = bytearray(min(size, _PIECE_BYTES))
         return bytes(block[: self.readinto(memoryview(block))])
 
     def _count(self, view: memoryview, remaining: int) -> int:
-        """Of an object whose length is known: straight into view."""
+        """Reads from an object of known length, directly into `view`."""
         if remaining == 0:
             self._expect_delimiter()
             return 0
@@ -192,7 +201,7 @@ class FramedBody:
         return count
 
     def _search(self, view: memoryview) -> int:
-        """Of an object of unknown length: up to the delimiter, holding back what may be the beginning of it."""
+        """Reads from an object of unknown length up to the delimiter, holding back bytes that may begin it."""
         while True:
             ready = self._buffer.find(self._delimiter)
             if ready == 0:
@@ -206,10 +215,10 @@ class FramedBody:
             if ready > 0:
                 return self._take(view[:ready])
             if not self._fill():
-                raise ClientDisconnected("the object has no end")
+                raise ClientDisconnected("the object is not followed by a boundary")
 
     def _take(self, view: memoryview) -> int:
-        """What is buffered, into view; 0 when nothing is."""
+        """Moves buffered bytes into `view` and returns their count."""
         count = min(len(self._buffer), len(view))
         if count:
             view[:count] = self._buffer[:count]
@@ -225,9 +234,9 @@ class FramedBody:
         self._is_body_done = True
 
     def footers(self) -> dict[str, str]:
-        """Lower-case name → value of the metadata document.
+        """Returns the footers, with lower-case names.
 
-        Raises BadFooters when there is none or it is broken, FooterChecksumMismatch.
+        Raises BadFooters if the document is missing or malformed, and FooterChecksumMismatch.
         """
         assert self._is_body_done, "the object's bytes come first"
         del self._buffer[: len(self._delimiter)]
@@ -242,9 +251,10 @@ class FramedBody:
         return _headers_of(document)
 
     def await_commit(self) -> None:
-        """Say that body and footers are here, and wait for the sender's word to commit (a second chunked body).
+        """Acknowledges the body and footers, and waits for the sender's commit in a second chunked body.
 
-        Raises ClientDisconnected when it never comes."""
+        Raises ClientDisconnected if the commit does not arrive.
+        """
         while self._fill():
             if len(self._buffer) > MAX_FOOTER_BYTES:
                 raise BadFooters("too much after the footers")
@@ -259,7 +269,7 @@ class FramedBody:
             raise BadFooters("the second phase is not a put commit")
 
     def finish(self) -> None:
-        """Read what is left of the request, so that the connection can be used again."""
+        """Reads the rest of the request, so that the connection can be reused."""
         while self._fill():
             if len(self._buffer) > MAX_FOOTER_BYTES:
                 raise BadFooters("too much after the footers")
@@ -274,7 +284,7 @@ class FramedBody:
         self._take_head()
 
     def _take_head(self) -> dict[str, str]:
-        """Header lines up to an empty one."""
+        """Reads header lines up to an empty line."""
         head: dict[str, str] = {}
         while line := self._take_line():
             name, _, value = line.decode("latin-1").partition(":")
@@ -282,7 +292,7 @@ class FramedBody:
         return head
 
     def _take_line(self) -> bytes | None:
-        """The next line without CRLF; None at the closing '--' after a boundary."""
+        """Returns the next line without CRLF, or None at the closing '--' after a boundary."""
         while (end := self._buffer.find(_CRLF)) < 0:
             if self._buffer.startswith(b"--") and len(self._buffer) < 4 and self._is_source_done:
                 return None

@@ -1,20 +1,23 @@
-"""GET and HEAD of an object: from a proxy or a daemon (>) to an object server (<).
+"""GET and HEAD of an object, from a proxy or a daemon (>) to an object server (<).
 
     > GET /device/partition/account/container/object
-    > Range, If-Match, If-Range, …                            as the client has sent them
-    > X-Backend-Etag-Is-At: <name>, …                         conditions are about the first of these that the object
-                                                              has, in place of its Etag
-    > X-Backend-Ignore-Range-If-Metadata-Present: <name>, …   an object that has one of these is sent whole
-    > X-Backend-Open-Expired: true                            an object that has expired is still there
-    < 200, 206, 304, 412, 416; with all headers that are stored, system metadata among them
-    < X-Timestamp                                             of the last change, as clients see it
-    < X-Backend-Timestamp                                     the same, with the offset that daemons give it
-    < X-Backend-Data-Timestamp, X-Backend-Durable-Timestamp   of the body; they differ with erasure coding alone
-    < 404, with X-Backend-Timestamp                           it was deleted then, or has expired
-    < 404, without                                            nothing is known of the name; of a handoff it counts for
-                                                              nothing
+    > Range, If-Match, If-Range, …                            as the client sent them
+    > X-Backend-Etag-Is-At: <name>, …                         conditions use the first of these headers that the
+                                                              object has, instead of its Etag
+    > X-Backend-Ignore-Range-If-Metadata-Present: <name>, …   an object with one of these headers is sent whole
+    > X-Backend-Open-Expired: true                            return the object even if it has expired
 
-So a copy that is older than a deletion elsewhere is recognised. wire/times.py reads the timestamps.
+    < 200, 206, 304, 412, 416; with all stored headers, including system metadata
+    < X-Timestamp                                             the last change, as clients see it
+    < X-Backend-Timestamp                                     the same, with the offset that daemons may add
+    < X-Backend-Data-Timestamp, X-Backend-Durable-Timestamp   the body's; they differ only with erasure coding
+
+    < 404 with X-Backend-Timestamp                            the object was deleted at that time, or has expired
+    < 404 without it                                          there is no record of the name; from a handoff, this
+                                                              does not count
+
+The proxy can thus recognize a copy that is older than a deletion on another replica. wire/consistency/times.py parses
+the timestamps.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ def opens_expired(header: Header) -> bool:
 
 
 def compared_etag(header: Header, stored: Mapping[str, str], etag: str) -> str:
-    """What conditions are about. etag: the object's own."""
+    """Returns the value that conditions are compared with. `etag` is the object's own."""
     for name in _names(header(ETAG_IS_AT)):
         if value := stored.get(name):
             return value
@@ -45,12 +48,12 @@ def compared_etag(header: Header, stored: Mapping[str, str], etag: str) -> str:
 
 
 def is_sent_whole(header: Header, stored: Mapping[str, str]) -> bool:
-    """Whether a Range does not count."""
+    """Returns whether a Range header is ignored."""
     return any(name in stored for name in _names(header(WHOLE_IF_PRESENT)))
 
 
 def date(headers: dict[str, str], changed: Timestamp, written: Timestamp) -> None:
-    """Say in an answer when the object was last changed, and when its body was written."""
+    """Adds the timestamps of the object's last change and of its body to the headers of a response."""
     headers["last-modified"] = changed.http_date
     headers["x-timestamp"] = changed.normal
     headers[CHANGED] = changed.internal
@@ -58,7 +61,7 @@ def date(headers: dict[str, str], changed: Timestamp, written: Timestamp) -> Non
 
 
 def absence(deleted: Timestamp | None) -> dict[str, str]:
-    """Headers of a 404. None: nothing is known of the name."""
+    """Returns the headers of a 404. `deleted` is None if there is no record of the name."""
     return {} if deleted is None else {CHANGED: deleted.internal}
 
 

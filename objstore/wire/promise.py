@@ -1,44 +1,44 @@
-"""Writes that are stored only while an object is as it was seen. Ours alone: other servers answer 405. Pure.
+"""Promises for conditional writes, and the abort of a write. This is an extension; other servers return 405. Pure.
 
-PROMISE asks an object server to let nothing come before a write:
+PROMISE requests that an object server accept no write before a given one:
 
     PROMISE /device/partition/account/container/object
     X-Backend-Storage-Policy-Index: 0
-    X-Timestamp                                           of the write that is to come
-    X-Backend-Data-Timestamp, X-Backend-Timestamp         of the object as it was seen; without them: there was none
+    X-Timestamp                                           the timestamp of the planned write
+    X-Backend-Data-Timestamp, X-Backend-Timestamp         the version that the proxy read; absent if there was none
 
-    204                                                   promised, for the few seconds that storage/promises.py says
-    409  X-Backend-Timestamp                              there is something newer, or another write was promised first
+    204                                                   promised, for the few seconds set in storage/promises.py
+    409  X-Backend-Timestamp                              there is a newer version, or another write holds the promise
 
-With X-Objstore-Withdrawn: yes the write will not come. The write itself is a PUT, POST or DELETE with the same
-X-Timestamp, and with this in its headers, or in the footers of a PUT:
+With X-Objstore-Withdrawn: yes, the request releases the promise instead. The write itself is a PUT, POST or DELETE with
+the same X-Timestamp, and with this header (or footer, in a PUT):
 
     X-Backend-Objstore-Promised: yes
 
-    412                                                   the object has changed since, or the write came too late
+    412                                                   the object has changed since, or the write arrived too late
 
-Without X-Timestamp nothing is promised. The answer is that to TIMES (times.py); it names the writes that were promised
-and have neither come nor been withdrawn, as the 204 above does:
+A PROMISE without X-Timestamp is only a query, and gets the same response as TIMES (times.py). This response, like the
+204 above, lists the unresolved promises, whose writes have neither arrived nor been aborted:
 
-    X-Objstore-Unkept: 1795232188.14071 1795232199.20000+     with +: it may still come
+    X-Objstore-Unkept: 1795232188.14071 1795232199.20000+     + means that the write may still arrive
 
-A write without a condition needs no promise. Where its proxy can date it again, it must not come to lie below anything
-later, as a body does below a later POST:
+An unconditional write needs no promise. If its proxy can retry it with a new timestamp, it must not be stored below any
+later change, as a body would be below a later POST:
 
     X-Backend-Objstore-Last: yes
 
-    409  X-Backend-Timestamp                              something later is there, or was promised
-    2xx                                                   stored; or another copy had brought it (object/late_writes.py)
-    202  X-Backend-Data-Timestamp                         a POST, also one that was promised: the body that it is about
+    409  X-Backend-Timestamp                              a later change exists or has been promised
+    2xx                                                   stored, now or earlier by repair (object/late_writes.py)
+    202  X-Backend-Data-Timestamp                         for a POST, promised or not: the body that it applies to
 
-Before such a write is dated again it is withdrawn, by a PROMISE with its X-Timestamp, that header and
-X-Objstore-Withdrawn. For a few seconds the server then neither takes it from another copy nor gives it to one
-(object/withdrawals.py):
+Before the proxy retries such a write, it aborts it with a PROMISE that has the write's X-Timestamp, that header and
+X-Objstore-Withdrawn. For a few seconds, the server then neither accepts the write from another replica nor pushes it to
+one (object/withdrawals.py):
 
-    X-Objstore-To: 3,17,5                                 ids of the primaries
+    X-Objstore-To: 3,17,5                                 the IDs of the primaries
 
-    204  X-Objstore-To: 17                                those, by either ring, to whom a SPREAD has given it
-         X-Objstore-Brought: yes                          another copy has brought it here, or is doing so
+    204  X-Objstore-To: 17                                the primaries, in either ring, that got it by a repair push
+         X-Objstore-Brought: yes                          another replica has pushed it here, or is doing so
 """
 
 from __future__ import annotations
@@ -57,15 +57,15 @@ from objstore.wire.times import TO, Times, devices_in, timestamp_in
 PROMISE = "PROMISE"
 PROMISED = "x-backend-objstore-promised"
 _LAST = "x-backend-objstore-last"
-_WITHDRAWN = "x-objstore-withdrawn"
-_UNKEPT = "x-objstore-unkept"
+_ABORT = "x-objstore-withdrawn"
+_UNRESOLVED = "x-objstore-unkept"
 _BROUGHT = "x-objstore-brought"
 _HELD = "+"
 _PLAIN = frozenset({"Host", title(POLICY_INDEX), title(TRANSACTION)})
 
 
 class Order(Enum):
-    """Where a write may come among the others of its name. The value: the header that says so."""
+    """How a write is ordered among the other writes of its name. The value is the header that requests this order."""
 
     BY_DATE = ""
     LAST = title(_LAST)
@@ -83,33 +83,37 @@ class Order(Enum):
 
 
 class Unkept(NamedTuple):
-    """A write that was promised here and has not come; another server may have it. is_held: it may still come."""
+    """A promised write that has not arrived here, although another server may have it. If is_held, it still can."""
 
     stamp: Timestamp
     is_held: bool
 
     @classmethod
     def all_in(cls, headers: Mapping[str, str]) -> list[Unkept]:
-        """Of an answer."""
+        """Returns the unresolved promises that a response lists."""
         return [
-            cls(timestamp_in({_UNKEPT: word.removesuffix(_HELD)}, _UNKEPT), word.endswith(_HELD))
-            for word in headers.get(_UNKEPT, "").split()
+            cls(timestamp_in({_UNRESOLVED: word.removesuffix(_HELD)}, _UNRESOLVED), word.endswith(_HELD))
+            for word in headers.get(_UNRESOLVED, "").split()
         ]
 
     def is_open(self, copy: Times) -> bool:
-        """Whether that write would change such a copy."""
+        """Returns whether the promised write would change a replica with this version."""
         return self.stamp > copy.data and self.stamp != copy.touched
 
 
 class Passage(NamedTuple):
-    """What a server knows of the way of a write among the copies. given: ids of devices."""
+    """A server's record of how a write has propagated.
+
+    was_brought: Whether the server received the write from another replica.
+    given: The IDs of the drives to which it pushed the write.
+    """
 
     was_brought: bool = False
     given: frozenset[int] = frozenset()
 
     @classmethod
     def of(cls, headers: Mapping[str, str]) -> Passage:
-        """Of an answer."""
+        """Parses the response to an abort."""
         return cls(is_true(headers.get(_BROUGHT)), frozenset(devices_in(headers.get(TO))))
 
     def headers(self) -> dict[str, str]:
@@ -118,11 +122,11 @@ class Passage(NamedTuple):
 
 def unkept_headers(unkept: Iterable[Unkept]) -> dict[str, str]:
     text = " ".join(each.stamp.internal + _HELD * each.is_held for each in unkept)
-    return {_UNKEPT: text} if text else {}
+    return {_UNRESOLVED: text} if text else {}
 
 
 def plain_headers(headers: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Of those of any request about an object, the ones that PROMISE has, too."""
+    """Returns those headers of an object request that a PROMISE carries too."""
     return [item for item in headers if item[0] in _PLAIN]
 
 
@@ -134,19 +138,19 @@ def question(stamp: Timestamp, seen: Times) -> Sequence[tuple[str, str]]:
 
 
 def withdrawal(stamp: Timestamp) -> Sequence[tuple[str, str]]:
-    return [("X-Timestamp", stamp.internal), (title(_WITHDRAWN), "yes")]
+    return [("X-Timestamp", stamp.internal), (title(_ABORT), "yes")]
 
 
 def withdrawal_of_write(stamp: Timestamp, primaries: Iterable[int]) -> Sequence[tuple[str, str]]:
-    """Of one that came without a promise."""
+    """Returns the headers that abort an unconditional write."""
     return [*withdrawal(stamp), *Order.LAST.headers, (title(TO), ",".join(map(str, primaries)))]
 
 
 def is_withdrawn(header: Header) -> bool:
-    return is_true(header(_WITHDRAWN))
+    return is_true(header(_ABORT))
 
 
 def seen_in(header: Header) -> tuple[Timestamp, Timestamp]:
-    """Of the body, and of the last change."""
+    """Returns the timestamps of the body and of the last change that the proxy read."""
     found = {name: header(name) or "" for name in (WRITTEN, CHANGED)}
     return timestamp_in(found, WRITTEN), timestamp_in(found, CHANGED)

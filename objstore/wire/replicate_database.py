@@ -1,28 +1,29 @@
-"""REPLICATE of a database: what a replica of an account or container says to another one.
+"""REPLICATE of a database: the calls between the replicas of an account or a container.
 
-    > REPLICATE /device/partition/hash               a JSON list of an operation and its arguments:
+    > REPLICATE /device/partition/hash               the body is a JSON list of an operation and its arguments:
 
-    sync                 state of the sender         < 200, that of the receiver, which has taken over what is newer;
-                                                       point: the last ROWID of the sender that it has merged
-    merge_items          rows with ROWID, its id     < 202
-    merge_syncs          [{remote_id, sync_point}]   < 202; other replicas whose rows it has by now, up to which ROWID
-    complete_rsync       file[, its final name]      < 204; a file that came into tmp/ of the device is the database
+    sync                 the sender's state          < 200 with the receiver's state, after it has merged newer values;
+                                                       point is the sender's last ROWID that it has merged
+    merge_items          rows with ROWID, sender ID  < 202
+    merge_syncs          [{remote_id, sync_point}]   < 202; the ROWIDs up to which it now has other replicas' rows
+    complete_rsync       file[, its final name]      < 204; a file in the drive's tmp/ becomes the database
     rsync_then_merge     file[, its final name]      < 204; the same, after the receiver's rows were merged into it
-    merge_shard_ranges   ranges, its id              < 202
-    get_shard_ranges                                 < 200, a list of ranges
+    merge_shard_ranges   ranges, sender ID           < 202
+    get_shard_ranges                                 < 200 with a list of ranges
 
-Any is answered 404 where there is no such database; complete_rsync also where there is one already. A state stands in
-`sync` in the order of STATE, and by these names in the answer.
+Every operation returns 404 if the database does not exist, and complete_rsync returns it if one already does. The
+arguments of `sync` are in the order of STATE, and its response uses those names as keys.
 
-Where there is no rsync, a file comes in pieces; ours alone, others answer 400:
+Without rsync, a file is sent in pieces. This is an extension; other servers return 400.
 
     > REPLICATE /device/partition/hash
     > Content-Type: application/octet-stream
-    > X-Backend-Db-File: <id of the sender>
-    > X-Backend-Db-Offset: <bytes that came before>         0 begins anew
-    < 202 when it is written; 400 when it does not follow what is there
+    > X-Backend-Db-File: <ID of the sender>
+    > X-Backend-Db-Offset: <bytes sent so far>              0 restarts the file
 
-See also stamps.py.
+    < 202 when the piece is written; 400 if it does not continue the file
+
+See also change_tokens.py.
 """
 
 from __future__ import annotations
@@ -42,7 +43,8 @@ STATE = (
     "status_changed_at", "count", "storage_policy_index",
 )  # fmt: skip
 OF_ALL = 7
-"""So many of STATE are always there; the others only of containers, where there are several policies."""
+"""The number of STATE fields that are always present. Only containers have the others, if there are several
+policies."""
 
 FILE_TYPE = "application/octet-stream"
 _FILE, _OFFSET = "x-backend-db-file", "x-backend-db-offset"
@@ -50,7 +52,7 @@ _TEMPORARY = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,199}\Z")
 
 
 class State(NamedTuple):
-    """Of one replica. Timestamps are text as it is stored. metadata: name → [value, timestamp]."""
+    """The state of one replica. Timestamps are text in stored form, and metadata maps names to [value, timestamp]."""
 
     max_row: int
     hash: str
@@ -69,7 +71,7 @@ def encode(operation: str, *arguments: Any) -> bytes:
 
 
 def decode(body: bytes, read: Callable[[bytes], Any] = json.loads) -> tuple[str, list[Any]]:
-    """(operation, arguments). read: of JSON. Raises BadRequest."""
+    """Returns the operation and its arguments. `read` is the JSON parser. Raises BadRequest."""
     try:
         call = read(body)
     except (ValueError, RecursionError) as error:
@@ -80,14 +82,15 @@ def decode(body: bytes, read: Callable[[bytes], Any] = json.loads) -> tuple[str,
 
 
 def fields_of(arguments: Sequence[Any]) -> dict[str, Any]:
-    """The arguments of `sync` by their names. Raises BadRequest."""
+    """Returns the arguments of `sync` by name. Raises BadRequest."""
     if not OF_ALL <= len(arguments) <= len(STATE):
         raise BadRequest(f"sync takes {OF_ALL} to {len(STATE)} arguments, not {len(arguments)}")
     return {name: value for name, value in zip(STATE, arguments, strict=False) if value is not None}
 
 
 def state_of(fields: Mapping[str, Any], metadata: dict[str, list[str]]) -> State:
-    """metadata: read from the text in fields. Raises BadRequest, KeyError, TypeError or ValueError."""
+    """Builds the state from its fields and their parsed metadata. Raises BadRequest, KeyError, TypeError or
+    ValueError."""
     for _, timestamp in metadata.values():
         Timestamp.parse(timestamp)
     return State(
@@ -105,32 +108,32 @@ def state_of(fields: Mapping[str, Any], metadata: dict[str, list[str]]) -> State
 
 
 def text(value: object) -> str:
-    """Raises BadRequest."""
+    """Validates non-empty text. Raises BadRequest."""
     if not isinstance(value, str) or not value:
         raise BadRequest(f"{value!r:.80} is not text")
     try:
-        value.encode()  # Lone surrogates have no UTF-8.
+        value.encode()  # Lone surrogates cannot be encoded as UTF-8.
     except UnicodeEncodeError:
         raise BadRequest(f"{value!r:.80} is not text") from None
     return value
 
 
 def row_id(value: object) -> int:
-    """-1 for none; no more than SQLite can hold. Raises BadRequest."""
+    """Validates a ROWID, which ranges from -1 (none) to SQLite's largest integer. Raises BadRequest."""
     if not isinstance(value, int) or not -1 <= value <= NUMBER_MAX:
         raise BadRequest(f"{value!r:.80} is not a ROWID")
     return value
 
 
 def temporary_name(name: object) -> str:
-    """A name from the network for a file in tmp/. Raises BadRequest for one that could leave it."""
+    """Validates a peer's name for a file in tmp/. Raises BadRequest if the name could escape that directory."""
     if not isinstance(name, str) or not _TEMPORARY.match(name):
         raise BadRequest(f"{name!r:.250} is not the name of a temporary file")
     return name
 
 
 class Piece(NamedTuple):
-    """Of a file. file: its name in tmp/; offset: bytes that came before."""
+    """A piece of a file. `file` is the file's name in tmp/, and `offset` is the number of bytes before the piece."""
 
     file: str
     offset: int
@@ -140,7 +143,7 @@ class Piece(NamedTuple):
 
     @classmethod
     def of(cls, header: Header) -> Piece | None:
-        """None for a request with an operation. Raises BadRequest."""
+        """Parses the headers of a piece. Returns None for a request with an operation. Raises BadRequest."""
         if header("content-type") != FILE_TYPE:
             return None
         offset = header(_OFFSET) or ""
@@ -150,7 +153,7 @@ class Piece(NamedTuple):
 
 
 def _time(value: object) -> str:
-    """A timestamp as it is stored; `0`, for never, stays as it is."""
+    """Returns a timestamp in its stored form. `0`, which means never, is unchanged."""
     try:
         return "0" if value == "0" else Timestamp.parse(text(value)).internal
     except InvalidTimestamp as error:

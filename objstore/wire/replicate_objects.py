@@ -1,13 +1,15 @@
-"""REPLICATE of a partition of objects: which of its suffixes another copy has just so.
+"""REPLICATE of a partition of objects: the suffix hashes with which replicas find their differences.
 
     > REPLICATE /device/partition
     > X-Backend-Storage-Policy-Index: 0
-    < 200, a pickle: {suffix: digest}                      {} where there is nothing of the partition
 
-    > REPLICATE /device/partition/<suffix>-<suffix>…       rsync has brought files there, which the server does not know
-    < 200, a pickle: None                                  of: it computes the digests of these suffixes again
+    < 200, a pickle: {suffix: digest}                      {} if the server has nothing of the partition
 
-A suffix has three hexadecimal digits, a digest 32. Answers are read by the restricted unpickler. See also stamps.py.
+    > REPLICATE /device/partition/<suffix>-<suffix>…       rsync has copied files into these suffixes, so the server
+    < 200, a pickle: None                                  must recompute their digests
+
+A suffix has three hexadecimal digits, and a digest has 32. Responses are parsed by the restricted unpickler. See also
+change_tokens.py.
 """
 
 from __future__ import annotations
@@ -18,20 +20,20 @@ from collections.abc import Sequence
 from objstore.core import pickles
 
 SUFFIXES_PER_REQUEST = 1000
-"""They stand in the request line, of which servers take 8 KiB."""
+"""Suffixes are part of the request line, which servers limit to 8 KiB."""
 ANSWER_BYTES = 1 << 20
-"""All 4096 suffixes with their digests are a quarter of that."""
+"""All 4096 suffixes with their digests take a quarter of this."""
 _SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
 _DIGEST = re.compile(r"[0-9a-f]{32}\Z")
 
 
 def path(partition: str, suffixes: Sequence[str] = ()) -> str:
-    """Below the device. suffixes: to be hashed again."""
+    """Returns the path after the drive. `suffixes` are those to be rehashed."""
     return f"/{partition}/{'-'.join(suffixes)}" if suffixes else f"/{partition}"
 
 
 def suffixes_in(text: str) -> list[str]:
-    """What stands behind the partition; what is none is left out."""
+    """Parses the suffixes that follow the partition in a path, and skips invalid ones."""
     return [suffix for suffix in text.split("-") if _SUFFIX.match(suffix)]
 
 
@@ -40,7 +42,7 @@ def encode(digests: dict[str, str] | None) -> bytes:
 
 
 def decode(body: bytes) -> dict[str, str]:
-    """By suffix. Raises ValueError for anything else, digests of fragments among it."""
+    """Returns the digests by suffix. Raises ValueError for any other content, including digests of fragments."""
     value = pickles.loads(body, encoding="latin-1")
     if not isinstance(value, dict):
         raise ValueError(f"suffix hashes are a mapping, not {type(value).__name__}")

@@ -1,15 +1,15 @@
-"""What requests of all kinds have in common.
+"""The parts that all backend requests share.
 
-    METHOD /device/partition/account[/container[/object]]     each name percent-encoded
-    X-Timestamp                                               of a change; the latest counts, whatever comes first
-    X-Backend-Storage-Policy-Index                            of objects and of their rows; 0 where it is missing
-    X-Backend-Use-Replication-Network: true                   a daemon asks
-    X-Backend-Allow-Reserved-Names: true                      names with NUL are meant
-    X-Trans-Id                                                for the logs
+    METHOD /device/partition/account[/container[/object]]     each name is percent-encoded
+    X-Timestamp                                               the time of a change; the latest wins in any order
+    X-Backend-Storage-Policy-Index                            the policy of an object or of its row; 0 if absent
+    X-Backend-Use-Replication-Network: true                   the request comes from a daemon
+    X-Backend-Allow-Reserved-Names: true                      names may contain NUL
+    X-Trans-Id                                                the transaction ID, for the logs
 
-Any server answers 400 to a path or timestamp that is none, 412 to a path that is not UTF-8, 405 to a method that it
-does not know, and 507 where the device is not mounted, full or failing: the sender then leaves it alone for a while. To
-a policy that it does not know an object server answers 503, a container server 400.
+Every server returns 400 for an invalid path or timestamp, 412 for a path that is not UTF-8, and 405 for an unknown
+method. It returns 507 if the drive is unmounted, full or failing, and the sender then skips that drive for a while. For
+an unknown policy, an object server returns 503 and a container server 400.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ _POLICY_INDEX = title(POLICY_INDEX)
 
 RESERVED_TOO = (title(ALLOW_RESERVED), "true")
 OF_A_DAEMON = (("X-Backend-Use-Replication-Network", "true"), RESERVED_TOO)
-"""Headers of the ordinary verbs (GET, PUT, DELETE …) where no client has asked for them."""
+"""The headers of ordinary requests (GET, PUT, DELETE, …) that are not made on behalf of a client."""
 
 
 def of_policy(index: int) -> tuple[str, str]:
-    """The header that says which policy is meant."""
+    """Returns the header that names a storage policy."""
     return _POLICY_INDEX, str(index)

@@ -1,30 +1,35 @@
-"""Shard ranges: in which containers the rows of a container lie that has become too large for one database.
+"""Shard ranges, which map the rows of a container that is too large for one database to other containers.
 
     > GET /device/partition/account/container?states=listing
-    > X-Backend-Record-Type: shard                       ranges in place of objects; auto: if the container is sharded
-    > X-Backend-Record-Shard-Format: namespace           name, lower and upper alone; else all that is known of each
-    > X-Backend-Include-Deleted: true                    deleted ranges, too
-    > X-Backend-Override-Deleted: true                   the container itself may be deleted
-    > X-Backend-Override-Shard-Name-Filter: sharded      if it is sharded, all of them, whatever marker and includes say
-    < 200, X-Backend-Record-Type: shard; the last two are answered as they were understood
+    > X-Backend-Record-Type: shard                       list ranges instead of objects; auto: only if sharded
+    > X-Backend-Record-Shard-Format: namespace           only name, lower and upper; by default, all fields
+    > X-Backend-Include-Deleted: true                    include deleted ranges
+    > X-Backend-Override-Deleted: true                   respond even if the container is deleted
+    > X-Backend-Override-Shard-Name-Filter: sharded      if the container is sharded, ignore marker and includes
+
+    < 200, X-Backend-Record-Type: shard; the format and the filter override are echoed as they were applied
     < a JSON list of ranges
 
-    > PUT /device/partition/account/container            ranges as a shard or the sharder reports them
+    > PUT /device/partition/account/container            a report of ranges from a shard or the sharder
     > X-Backend-Record-Type: shard
-    > a JSON list of ranges
     > X-Backend-Objstore-Counts-Only: yes                update only the counts, and only of ranges that are stored
-    < 201, 202; 404: there is no such container, and none is to be made
+    > a JSON list of ranges
+
+    < 201, 202; 404 if the container does not exist and may not be created
 
     > GET /device/partition/account/container?marker=…   the rows that are still in a sharded container, in both files
     > X-Backend-Record-Type: objstore-row                limit, marker, end_marker, prefix and reverse apply
+
     < 200, X-Backend-Record-Type: objstore-row           any other server responds with an ordinary listing
     < a JSON list of rows as in an UPDATE (container_update.py), tombstones included
 
-`states` takes names of states, separated by commas, and `listing`, `updating` and `auditing` for those that are read,
-written and checked. marker, end_marker and reverse are as for objects; includes: only the range of that name.
+`states` is a comma-separated list of state names. The aliases `listing`, `updating` and `auditing` select the ranges
+that are read, written and audited. marker, end_marker and reverse work as for objects, and `includes` selects only the
+range that covers the given name.
 
-A range covers lower < name <= upper; '' is unbounded on either side. `timestamp` guards lower, upper and deleted;
-`meta_timestamp` the counts; `state_timestamp` state and epoch. A container's own range is the one named like itself.
+A range covers lower < name <= upper, where '' is unbounded. `timestamp` versions lower, upper and deleted;
+`meta_timestamp` versions the counts; and `state_timestamp` versions state and epoch. A container's own range is the one
+with the container's name.
 """
 
 from __future__ import annotations
@@ -70,7 +75,7 @@ MOVING_OUT = frozenset({State.SHRINKING, State.SHRUNK, State.SHARDING, State.SHA
 
 
 class ShardRange(NamedTuple):
-    """Fields as in the container's table. Timestamps in normal form."""
+    """A shard range, with the columns of the container's table. Timestamps are in normal form."""
 
     name: str
     timestamp: str
@@ -90,17 +95,17 @@ class ShardRange(NamedTuple):
         return self.lower < name and (not self.upper or name <= self.upper)
 
     def overlaps(self, after: str, before: str) -> bool:
-        """Whether any name after `after` and before `before` ('': unbounded) could be in it."""
+        """Returns whether the range may contain a name between `after` and `before`, where '' is unbounded."""
         return (not self.upper or self.upper > after) and (not before or self.lower < before)
 
     @property
     def order(self) -> tuple[bool, str, int, str, str]:
-        """Sort key: by upper bound, the unbounded last."""
+        """The sort key, which orders by upper bound and puts unbounded ranges last."""
         return (not self.upper, self.upper, self.state, self.lower, self.name)
 
 
 def shard_range_of(item: Any) -> ShardRange:
-    """Of a JSON object; what older senders leave out gets its default. Raises BadRequest."""
+    """Parses a JSON object, with defaults for the fields that older senders omit. Raises BadRequest."""
     if not isinstance(item, Mapping):
         raise BadRequest("Invalid shard range: not an object")
     try:
@@ -122,7 +127,7 @@ def encode(ranges: Iterable[ShardRange]) -> bytes:
 
 
 def decode(body: bytes) -> list[ShardRange]:
-    """The ranges in the body of a response. Raises BadRequest."""
+    """Parses the ranges in the body of a response. Raises BadRequest."""
     try:
         return [shard_range_of(item) for item in json.loads(body)]
     except (ValueError, TypeError) as error:
@@ -130,9 +135,10 @@ def decode(body: bytes) -> list[ShardRange]:
 
 
 def may_hold_rows(name: str, root: str) -> bool:
-    """Whether the container `name` is `root` or could be one of its shards. Both are account/container.
+    """Returns whether the container `name` is `root` or could be one of its shards. Both are account/container.
 
-    A range that names a container of another account is never followed."""
+    A range that names a container of another account is never followed.
+    """
     account, _, container = name.partition("/")
     is_shard = account == f"{SHARDS_PREFIX}{root.partition('/')[0]}" and container != "" and "/" not in container
     return is_shard or name == root
@@ -147,12 +153,12 @@ def wants_rows(header: Header) -> bool:
 
 
 def is_report(header: Header) -> bool:
-    """Whether a PUT brings ranges."""
+    """Returns whether a PUT carries ranges."""
     return (header(RECORD_TYPE) or "").lower() == "shard"
 
 
 def is_wanted(header: Header, is_sharded: bool) -> bool:
-    """Whether a GET is answered with ranges. is_sharded: whether the container is, or is becoming so."""
+    """Returns whether a GET requests ranges. is_sharded is true for a sharded or sharding container."""
     kind = (header(RECORD_TYPE) or "").lower()
     return kind == "shard" or (kind == "auto" and is_sharded)
 
@@ -166,7 +172,7 @@ def includes_deleted(header: Header) -> bool:
 
 
 class Answer(NamedTuple):
-    """How a GET is answered. is_full: with all that is known of each range; is_unfiltered: with all of them."""
+    """The format of a response with ranges. is_full includes all fields; is_unfiltered includes all ranges."""
 
     is_full: bool
     is_unfiltered: bool
@@ -192,9 +198,9 @@ class Answer(NamedTuple):
 
 
 def states_of(parameter: str) -> tuple[frozenset[int], bool, bool]:
-    """(states, whether the own range belongs to them, whether gaps are filled with it) of a `states` parameter.
+    """Parses a `states` parameter, where an empty value selects any state. Raises BadRequest for an unknown state.
 
-    An empty one means any state. Raises BadRequest for a name that is not a state.
+    Returns the states, whether the container's own range is included, and whether that range fills gaps.
     """
     chosen: set[int] = set()
     with_own = fill = False

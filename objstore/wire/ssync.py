@@ -1,37 +1,43 @@
-"""SSYNC: one server (>) brings another (<) what that lacks of some objects of a partition. Both bodies are chunked, and
-come at the same time; lines end with CRLF.
+"""SSYNC: a sender (>) transfers to a receiver (<) the objects of a partition that the receiver lacks.
+
+Both bodies are chunked and flow at the same time. Lines end with CRLF.
 
     > SSYNC /device/partition
     > X-Backend-Storage-Policy-Index: 0
-    > X-Backend-Objstore-Confirm: yes                  ours: a copy will be removed because of the answer
-    > X-Backend-Objstore-Urgent: yes                   ours: a client waits for the one object that is offered
-    < 200; an empty line, at once
-    < X-Backend-Accept-No-Commit: True               fragments of erasure coding may come without their commit
+    > X-Backend-Objstore-Confirm: yes                  extension: the sender will delete its copy after a success
+    > X-Backend-Objstore-Urgent: yes                   extension: a client is waiting for the one offered object
+
+    < 200, and an empty line at once
+    < X-Backend-Accept-No-Commit: True               erasure-coded fragments may arrive without their commit
+
     > :MISSING_CHECK: START
     > <hash> <timestamp>[ m:<delta>[,t:<delta>]]       an Offer for each object
     > :MISSING_CHECK: END
+
     < :MISSING_CHECK: START
-    < <hash> d, m or dm                                a Wanted for each that is lacking; an empty line for none
+    < <hash> d, m or dm                                WantedParts for each missing object; an empty line if none is
     < :MISSING_CHECK: END
+
     > :UPDATES: START
-    > PUT, POST or DELETE /account/container/object    a Subrequest for each that is wanted: percent-encoded path,
-    > Header: value                                    what is stored with the file, X-Timestamp; of a PUT also its
-    >                                                  Content-Length and ETag,
-    > <body>                                           and the object
+    > PUT, POST or DELETE /account/container/object    a Subrequest for each wanted object: the percent-encoded path,
+    > Header: value                                    the stored headers and X-Timestamp, and for a PUT also
+    >                                                  Content-Length, ETag
+    > <body>                                           and the body
     > :UPDATES: END
+
     < :UPDATES: START
     < :UPDATES: END
 
-Where the receiver is to confirm, an object counts as stored only when its files can be opened, have the size, name and
-checksum that belong to them, and have been synced. An urgent conversation does not stand in line behind replication.
+If confirmation is requested, an object counts as stored only when its files can be opened, have the right size, name
+and checksum, and have been synced. An urgent request does not queue behind replication.
 
-Timestamps of an offer: of the data, or of the tombstone; m: of the metadata, t: of the content type, where a POST has
-changed them since. They are said as the difference to the first, in hexadecimal ticks of 10 µs with a sign if negative;
-an offset is appended as __<hex>. Other keys are passed over.
+An offer's first timestamp is that of the data or the tombstone. m: is that of the metadata and t: that of the content
+type, if a POST has changed them since. These two are differences from the first, in signed hexadecimal ticks of 10 µs,
+with any offset appended as __<hex>. Other keys are ignored.
 
-The receiver ends the conversation with `:ERROR: <status> '<text>'` and closes the connection when it cannot follow. A
-single object that could not be stored ends it like that, too, after all others: a sender that removes its own copy
-afterwards must not believe that this one arrived.
+If the receiver cannot parse the request, it sends `:ERROR: <status> '<text>'` and closes the connection. It ends the
+same way, after processing all other objects, if one object could not be stored, so that a sender that deletes its own
+copies afterwards does not assume that this one arrived.
 """
 
 from __future__ import annotations
@@ -52,14 +58,14 @@ UPDATES_START, UPDATES_END = ":UPDATES: START", ":UPDATES: END"
 ERROR = ":ERROR:"
 TAKES_NO_COMMIT = "x-backend-accept-no-commit"
 NO_COMMIT = "x-backend-no-commit"
-"""Of a subrequest: the fragment is not committed yet."""
+"""The subrequest header of a fragment that is not committed yet."""
 
 OFFER_BYTES = 1024
-"""Longest offer; a real one has about 100 bytes."""
+"""The longest offer that is accepted. A real one has about 100 bytes."""
 LINE_BYTES = 65536
 HEADER_COUNT = 1000
 HEADERS_BYTES = 1 << 20
-"""As much as the metadata of one object may have (storage/metadata.py)."""
+"""This equals the most metadata that one object may have (storage/metadata.py)."""
 
 _OFFER = re.compile(r"([0-9a-f]{32}) ([0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{1,16})?)(?: (\S+))?")
 _DELTA = re.compile(r"(-?[0-9a-f]{1,16})(?:__([0-9a-f]{1,16}))?")
@@ -71,22 +77,25 @@ _SPELLED = {"etag": "ETag"}
 
 
 class BadLine(ValueError):
-    """A line that has no place in the conversation: nothing that follows can be understood."""
+    """A line violates the protocol, so the rest of the stream cannot be parsed."""
 
 
 class LineBreak(ValueError):
-    """Metadata that cannot be sent, for a line break in it."""
+    """Metadata cannot be sent because it contains a line break."""
 
 
 class Purpose(NamedTuple):
-    """What the head of the request asks for besides. is_confirming: a copy will be removed because of the answer;
-    is_urgent: a client waits for it."""
+    """The options in the request head.
+
+    is_confirming: The sender will delete its copy after a success.
+    is_urgent: A client is waiting for the object.
+    """
 
     is_confirming: bool = False
     is_urgent: bool = False
 
     def headers(self) -> list[tuple[str, str]]:
-        return [(name, "yes") for name, is_asked in zip(_PURPOSES, self, strict=True) if is_asked]
+        return [(name, "yes") for name, is_requested in zip(_PURPOSES, self, strict=True) if is_requested]
 
     @classmethod
     def of(cls, header: Header) -> Purpose:
@@ -97,7 +106,8 @@ _PURPOSES = ("X-Backend-Objstore-Confirm", "X-Backend-Objstore-Urgent")
 
 
 class Offer(NamedTuple):
-    """An object that the sender has. data, meta, content_type: when each was written, as in storage.replica.Times."""
+    """An object that the sender has, with the timestamps of its data, metadata and content type
+    (storage/replica.py)."""
 
     hash_hex: str
     data: Timestamp
@@ -115,7 +125,7 @@ class Offer(NamedTuple):
 
     @classmethod
     def parse(cls, line: str) -> Offer:
-        """Raises BadLine."""
+        """Parses an offer. Raises BadLine."""
         matched = _OFFER.fullmatch(line) if len(line) <= OFFER_BYTES else None
         if matched is None:
             raise BadLine(f"not an offer: {line[:80]!r}")
@@ -131,7 +141,7 @@ class Offer(NamedTuple):
 
 
 class Wanted(NamedTuple):
-    """What a receiver lacks of an offered object. data: the object, or its tombstone; meta: the POST."""
+    """The parts of an offered object that the receiver lacks: the data or tombstone, and the metadata of a POST."""
 
     hash_hex: str
     data: bool
@@ -142,7 +152,7 @@ class Wanted(NamedTuple):
 
     @classmethod
     def parse(cls, line: str) -> Wanted:
-        """Raises BadLine. No letter at all means the data."""
+        """Parses a line, in which the absence of letters means the data. Raises BadLine."""
         matched = _WANTED.fullmatch(line)
         if matched is None:
             raise BadLine(f"not a wanted object: {line[:80]!r}")
@@ -151,8 +161,13 @@ class Wanted(NamedTuple):
 
 
 class Subrequest(NamedTuple):
-    """method: PUT, POST or DELETE. path: /account/container/object, decoded, a WSGI string. headers: lower-case names.
-    length: bytes of body."""
+    """The head of one transferred change.
+
+    method: PUT, POST or DELETE.
+    path: /account/container/object, decoded, as a WSGI string.
+    headers: The headers, with lower-case names.
+    length: The size of the body, in bytes.
+    """
 
     method: str
     path: str
@@ -161,7 +176,7 @@ class Subrequest(NamedTuple):
 
 
 class Source(Protocol):
-    """http.body.RequestBody, as far as it is used here."""
+    """The part of http.body.RequestBody that this module uses."""
 
     def readline(self, limit: int = -1, /) -> bytes: ...
 
@@ -175,28 +190,32 @@ def encode_error(status: int, text: str) -> bytes:
 
 
 def encode_head(method: str, name: str, headers: Mapping[str, str]) -> bytes:
-    """Of a subrequest. name: /account/container/object, text. headers: lower-case names. Raises LineBreak."""
+    """Encodes the head of a subrequest. Raises LineBreak.
+
+    name: /account/container/object, as text.
+    headers: The headers, with lower-case names.
+    """
     named = sorted((_SPELLED.get(key) or title(key), value) for key, value in headers.items())
     lines = [f"{method} {quoted(name)}", *(f"{key}: {value}" for key, value in named)]
     if any("\n" in line or "\r" in line for line in lines):
-        raise LineBreak(f"{name!r}: a line break in its metadata")
+        raise LineBreak(f"{name!r}: the metadata contains a line break")
     head = "\r\n".join([*lines, "", ""])
     try:
         return head.encode("latin-1")
-    except UnicodeEncodeError:  # Not code points that stand for bytes, but text, as another release has written it.
+    except UnicodeEncodeError:  # Another release has stored the metadata as text rather than as a WSGI string.
         return head.encode("utf-8", "surrogateescape")
 
 
 def read_line(body: Source) -> str:
-    """One line without its CRLF. Raises BadLine."""
+    """Returns one line without its CRLF. Raises BadLine."""
     line = body.readline(LINE_BYTES)
     if not line.endswith(b"\n"):
-        raise BadLine("a line without an end" if line else "the conversation ends too early")
+        raise BadLine("unterminated line" if line else "the conversation ends too early")
     return line.decode("latin-1").rstrip("\r\n")
 
 
 def read_subrequest(first_line: str, body: Source) -> Subrequest:
-    """Its head; the object is still to be read. Raises BadLine."""
+    """Reads the head of a subrequest, and leaves its body unread. Raises BadLine."""
     method, _, quoted_path = first_line.partition(" ")
     if method not in _METHODS:
         raise BadLine(f"not a method of replication: {method[:40]!r}")

@@ -1,22 +1,23 @@
-"""Whether copies of partitions have changed since they were compared. Ours alone; of objects, containers and accounts.
+"""Change tokens on the wire: the check whether partitions have changed since they were last compared.
 
-A REPLICATE that compares a partition or a database (replicate_objects.py, replicate_database.py) may ask for the stamp
-of the other copy of the partition:
+This is an extension, and applies to objects, containers and accounts. A REPLICATE that compares a partition or a
+database (replicate_objects.py, replicate_database.py) can request the change token of the peer's partition:
 
     > X-Backend-Objstore-Stamp: yes
-    < X-Backend-Objstore-Stamp: <32 hexadecimal digits>      from before the answer was made; zeros: none
+    < X-Backend-Objstore-Stamp: <32 hexadecimal digits>      taken before the response was built; zeros mean none
 
-Who remembers the stamps of many partitions then asks about all of them at once:
+A replicator that has cached the tokens of many partitions then checks them all in one request:
 
-    > REPLICATE /device/partition                            the first of them
+    > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-stamps
-    > 16 bytes                                               BLAKE2b of the remembered stamps, joined
-    > 4 bytes each                                           the partitions, little-endian, at most PARTITIONS_MAX
-    < 204                                                    all stamps are still the same
-    < 200, the same Content-Type                             the stamps of these partitions now, 16 bytes each
+    > 16 bytes                                               the BLAKE2b of the cached tokens, concatenated
+    > 4 bytes each                                           at most PARTITIONS_MAX partitions, little-endian
 
-A server that gives no stamps is never asked. One that no longer does takes it for a question about the first partition,
-and its answer for one that names no stamps: all is compared.
+    < 204                                                    all tokens are unchanged
+    < 200, the same Content-Type                             the current tokens of these partitions, 16 bytes each
+
+A server that provides no tokens never gets this request. A server that has stopped providing them mistakes it for a
+request about the first partition. Its response then contains no tokens, and all partitions are compared.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ CONTENT_TYPE = "application/x-objstore-stamps"
 STAMP = "x-backend-objstore-stamp"
 WANTED = (title(STAMP), "yes")
 PARTITIONS_MAX = 4096
-"""Of one question: its answer must not take long."""
+"""The most partitions in one request, so that the response is quick."""
 _NUMBER_BYTES = 4
 QUESTION_BYTES = STAMP_BYTES + PARTITIONS_MAX * _NUMBER_BYTES
 
@@ -44,16 +45,16 @@ def is_wanted(header: Header) -> bool:
 
 
 def stamp_in(headers: Mapping[str, str]) -> bytes:
-    """Of an answer; UNSETTLED when there is none, or something else in its place."""
+    """Returns the token in a response, or UNSTABLE if it is missing or invalid."""
     try:
-        stamp = bytes.fromhex(headers.get(STAMP, ""))
+        token = bytes.fromhex(headers.get(STAMP, ""))
     except ValueError:
         return UNSETTLED
-    return stamp if len(stamp) == STAMP_BYTES else UNSETTLED
+    return token if len(token) == STAMP_BYTES else UNSETTLED
 
 
 def is_question(header: Header) -> bool:
-    """Whether a REPLICATE asks about many partitions."""
+    """Returns whether a REPLICATE is a check of many partitions' tokens."""
     return header("content-type") == CONTENT_TYPE
 
 
@@ -63,7 +64,7 @@ class Question(NamedTuple):
 
     @classmethod
     def about(cls, remembered: Mapping[int, bytes]) -> Question:
-        """remembered: stamps by partition."""
+        """Builds the query from the cached tokens, keyed by partition."""
         return cls(_digest(remembered.values()), list(remembered))
 
     def encode(self) -> bytes:
@@ -71,28 +72,28 @@ class Question(NamedTuple):
 
     @classmethod
     def parse(cls, body: bytes) -> Question:
-        """Raises BadRequest."""
+        """Parses a request body. Raises BadRequest."""
         if not STAMP_BYTES < len(body) <= QUESTION_BYTES or (len(body) - STAMP_BYTES) % _NUMBER_BYTES:
-            raise BadRequest(f"Invalid question: {len(body)} bytes")
+            raise BadRequest(f"Invalid request body: {len(body)} bytes")
         places = range(STAMP_BYTES, len(body), _NUMBER_BYTES)
         return cls(body[:STAMP_BYTES], [int.from_bytes(body[at : at + _NUMBER_BYTES], "little") for at in places])
 
     def is_unchanged(self, stamps: Sequence[bytes]) -> bool:
-        """Whether 204 is the answer. stamps: of these partitions now."""
+        """Returns whether the response is 204, given the current tokens of these partitions."""
         return UNSETTLED not in stamps and _digest(stamps) == self.digest
 
 
 def changed(remembered: Mapping[int, bytes], headers: Mapping[str, str], body: bytes) -> set[int]:
-    """The partitions that an answer 200 says have changed: all of them, if it is no list of stamps."""
+    """Returns the partitions that a 200 response shows as changed, which is all of them if it has no tokens."""
     if headers.get("content-type") != CONTENT_TYPE or len(body) != len(remembered) * STAMP_BYTES:
         return set(remembered)
-    stamps = (body[at : at + STAMP_BYTES] for at in range(0, len(body), STAMP_BYTES))
+    tokens = (body[at : at + STAMP_BYTES] for at in range(0, len(body), STAMP_BYTES))
     return {
         partition
-        for (partition, before), stamp in zip(remembered.items(), stamps, strict=True)
-        if not is_same(stamp, before)
+        for (partition, before), token in zip(remembered.items(), tokens, strict=True)
+        if not is_same(token, before)
     }
 
 
-def _digest(stamps: Iterable[bytes]) -> bytes:
-    return blake2b(b"".join(stamps), digest_size=STAMP_BYTES).digest()
+def _digest(tokens: Iterable[bytes]) -> bytes:
+    return blake2b(b"".join(tokens), digest_size=STAMP_BYTES).digest()

@@ -1,16 +1,17 @@
-"""Whether copies of many partitions of objects are alike, by one question. Ours alone. Pure.
+"""Partition summaries, with which a replicator compares many partitions of objects in one request. Pure.
 
-Writes fall on all partitions, and nearly always on all of their copies: a REPLICATE for each (replicate_objects.py)
-would cost as much as the write did, only to find that.
+This is an extension. Writes touch all partitions and nearly always reach all their replicas. Confirming that with one
+REPLICATE per partition (replicate_objects.py) would cost as much as the writes did.
 
-    > REPLICATE /device/partition                            the first of them
+    > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-summaries
-    > 4 bytes each                                           the partitions, little-endian, at most PARTITIONS_MAX
-    < 200, the same Content-Type
-    < 32 bytes each                                          its stamp (stamps.py), then BLAKE2b of its suffix hashes;
-                                                             of fewer where they take long: the first so many
+    > 4 bytes each                                           at most PARTITIONS_MAX partitions, little-endian
 
-Any other server takes it for a question about the first partition, and answers with another Content-Type.
+    < 200, the same Content-Type
+    < 32 bytes each                                          the change token (change_tokens.py) and the BLAKE2b of the
+                                                             suffix hashes; only the first few if hashing is slow
+
+Other servers mistake this for a request about the first partition, and respond with another Content-Type.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ QUESTION_BYTES = PARTITIONS_MAX * _PARTITION.size
 
 
 class Summary(NamedTuple):
-    """Of a copy of a partition. stamp: from before its digest was made."""
+    """The summary of one replica of a partition. `stamp` is its change token from before the digest was computed."""
 
     stamp: bytes
     digest: bytes
@@ -53,12 +54,12 @@ def question(partitions: Iterable[int]) -> bytes:
 
 
 def parse_question(body: bytes) -> list[int]:
-    """Raises BadRequest."""
+    """Parses a request body. Raises BadRequest."""
     if not 0 < len(body) <= QUESTION_BYTES or len(body) % _PARTITION.size:
-        raise BadRequest(f"Invalid question: {len(body)} bytes")
+        raise BadRequest(f"Invalid request body: {len(body)} bytes")
     partitions = [partition for (partition,) in _PARTITION.iter_unpack(body)]
     if len(set(partitions)) < len(partitions):
-        raise BadRequest("Invalid question: a partition is named twice")
+        raise BadRequest("Invalid request body: a partition is named twice")
     return partitions
 
 
@@ -67,7 +68,7 @@ def answer(summaries: Iterable[Summary]) -> bytes:
 
 
 def parse_answer(asked: Sequence[int], headers: Mapping[str, str], body: bytes) -> dict[int, Summary]:
-    """By partition; none of an answer that is something else."""
+    """Returns the summaries by partition, or none if the response is of another kind."""
     count, rest = divmod(len(body), _SUMMARY.size)
     if headers.get("content-type") != CONTENT_TYPE or rest or count > len(asked):
         return {}

@@ -1,49 +1,50 @@
-"""How new the copies of something are, and making them level. Ours alone: other servers answer 405. Pure.
+"""The versions of replicas, and read repair. These are extensions; other servers return 405. Pure.
 
-TIMES asks an object server how new its copy is, without opening it:
+TIMES queries the timestamps of an object server's copy without opening it:
 
     TIMES /device/partition/account/container/object
     X-Backend-Storage-Policy-Index: 0
 
-    200  X-Backend-Data-Timestamp, X-Backend-Timestamp    of the body, and of the last change of any kind
-    404  X-Backend-Timestamp                              it was deleted then; without it: nothing is known of the name
+    200  X-Backend-Data-Timestamp, X-Backend-Timestamp    the timestamps of the body and of the last change of any kind
+    404  X-Backend-Timestamp                              the time of deletion; absent if there is no record of the name
 
-These are the headers that a GET or HEAD has, too, so that one reading serves all three. Who asks often does so by lines
-on a connection that all of his reads share (http/lines.py; PROTOCOL):
+GET and HEAD return the same headers, so one parser serves all three. A frequent caller sends its queries as lines on
+one connection that all its reads share (http/lines.py; PROTOCOL):
 
-    0 /device/partition/account/container/object          policy and path
-    200 3,17,5 1795232188.14071 1795232180.00000          status, primaries (below; or -), the values of those headers
+    0 /device/partition/account/container/object          the policy and the path
+    200 3,17,5 1795232188.14071 1795232180.00000          the status, the primaries (see below) or -, the timestamps
 
-A copy that may have lost what it acknowledged (runtime/votes.py) says so with any of these answers, and with those
-below. What it holds is true; that it holds no more means nothing:
+A stale replica (consistency/sync_state.py) marks all of these responses, and those below. The data that it has is
+valid, but the absence of data proves nothing:
 
-    X-Objstore-Vote: no                                   by a line: 203 in place of 200, and 410 in place of 404
+    X-Objstore-Vote: no                                   on a line: 203 instead of 200, and 410 instead of 404
 
-A server that has a ring also says who the primaries are by it, here and in answers to writes (proxy/voters.py):
+A server that has a ring also lists the primaries in that ring, here and in its responses to writes
+(consistency/in_sync_replicas.py):
 
-    X-Backend-Objstore-Primaries: 3,17,5                  ids of devices
+    X-Backend-Objstore-Primaries: 3,17,5                  drive IDs
 
-For a short time after a ring has begun to move a replica, they include its source (ring/reload.py).
+For a short time after a ring has begun to move a replica, the list includes its source (ring/reload.py).
 
-An account or container server says what its database holds:
+An account or container server reports a digest of its database:
 
     TIMES /device/partition/account[/container]
-    X-Backend-Objstore-Holder: 17                         a lease, as with HEAD (lease.py)
+    X-Backend-Objstore-Holder: 17                         takes a lease, as with HEAD (lease.py)
 
-    200  X-Objstore-Digest: <what it is>-<what it lists>  404 where it is deleted, or was never there
-         X-Objstore-Latest                                the last date of a PUT, a DELETE or an item of metadata
+    200  X-Objstore-Digest: <state>-<rows>                the status is 404 if it is deleted or never existed
+         X-Objstore-Latest                                the latest timestamp of a PUT, a DELETE or a metadata item
 
-A GET or HEAD that asks with X-Backend-Objstore-Digest: yes is answered with the digest, too.
+A GET or HEAD with X-Backend-Objstore-Digest: yes gets the digest too.
 
-SPREAD has a server bring its copy to others of the ring, as replication does, and at once:
+SPREAD is a repair push. The server sends its data to other drives of the ring at once, as replication would:
 
     SPREAD /device/partition/account[/container[/object]]
-    X-Backend-Storage-Policy-Index: 0                     of an object
-    X-Objstore-To: 3,17                                   ids of devices
+    X-Backend-Storage-Policy-Index: 0                     for an object
+    X-Objstore-To: 3,17                                   drive IDs
 
-    200  X-Objstore-To: 3                                 those that have now all that this copy has, or newer
+    200  X-Objstore-To: 3                                 the drives that now have all of this data, or newer data
 
-A server that does all this says so in its answer to OPTIONS:
+A server that supports all of this announces it in its response to OPTIONS:
 
     X-Objstore-Consistency: strong
 """
@@ -74,8 +75,11 @@ PRIMARIES = "x-backend-objstore-primaries"
 
 
 class Times(NamedTuple):
-    """How new a copy is. data: of its body, or when it was deleted; touched: of its last change of any kind. Both ZERO
-    where nothing is known of the name."""
+    """The version of a replica. Both timestamps are ZERO if it has no record of the name.
+
+    data: The timestamp of its body, or of its deletion.
+    touched: The timestamp of its last change of any kind.
+    """
 
     data: Timestamp
     touched: Timestamp
@@ -83,7 +87,7 @@ class Times(NamedTuple):
 
     @classmethod
     def of(cls, is_there: bool, headers: Mapping[str, str]) -> Times:
-        """Of an answer to GET, HEAD or TIMES."""
+        """Parses the response to a GET, HEAD or TIMES."""
         touched = timestamp_in(headers, CHANGED)
         return cls(timestamp_in(headers, WRITTEN) if is_there else touched, touched, is_there)
 
@@ -92,11 +96,11 @@ class Times(NamedTuple):
         return self.touched.is_set()
 
     def covers(self, other: Times) -> bool:
-        """Whether this copy has all that the other one has, or what came after it."""
+        """Returns whether this replica has everything that the other has, or something later."""
         return self.data >= other.data and (self.touched >= other.touched or not self.is_there)
 
     def joined(self, other: Times) -> Times:
-        """Of a copy that gets what another one has."""
+        """Returns this replica's version after it has received everything that the other has."""
         if self.data == other.data:
             return max(self, other, key=lambda times: times.touched)
         newer, older = (self, other) if self.data > other.data else (other, self)
@@ -107,15 +111,18 @@ NOTHING = Times(ZERO, ZERO, False)
 
 
 class Digest(NamedTuple):
-    """Of a database. state: what the account or container is: when it was put and deleted, its metadata. rows: what it
-    lists. Both "" where there is no database."""
+    """The digest of a database. Both fields are "" if there is no database.
+
+    state: Covers the PUT and DELETE timestamps and the metadata.
+    rows: Covers the listed rows.
+    """
 
     state: str
     rows: str
 
     @classmethod
     def parse(cls, text: str | None) -> Digest | None:
-        """None for an answer that does not say."""
+        """Parses the header value. Returns None if the response has no digest."""
         if text is None:
             return None
         state, _, rows = text.partition("-")
@@ -125,8 +132,10 @@ class Digest(NamedTuple):
         return f"{self.state}-{self.rows}"
 
     def has_all_of(self, other: Digest, with_rows: bool) -> bool:
-        """Whether a copy with this digest lacks nothing of one with the other: it has just the same, or there is none.
-        with_rows: what is listed counts."""
+        """Returns whether this replica lacks nothing of the other, because they are equal or the other has no database.
+
+        with_rows: Compares the listed rows too.
+        """
         return other == NO_DATABASE or (self == other if with_rows else self.state == other.state)
 
 
@@ -134,13 +143,13 @@ NO_DATABASE = Digest("", "")
 
 
 _POLICY = title(POLICY_INDEX)
-_ANSWERED = (CHANGED, WRITTEN)
-_WITHOUT_VOTE = {200: 203, 404: 410}
-_WITH_VOTE = {str(on_line): status for status, on_line in _WITHOUT_VOTE.items()}
+_TIMESTAMPS = (CHANGED, WRITTEN)
+_STALE_LINE_STATUS = {200: 203, 404: 410}
+_STATUS_OF_STALE_LINE = {str(on_line): status for status, on_line in _STALE_LINE_STATUS.items()}
 
 
 def question_line(target: str, headers: Iterable[tuple[str, str]]) -> str:
-    """Of a request of TIMES for an object."""
+    """Returns the line for a TIMES request about an object."""
     for name, value in headers:
         if name == _POLICY:
             return f"{value} {target}"
@@ -149,32 +158,32 @@ def question_line(target: str, headers: Iterable[tuple[str, str]]) -> str:
 
 def answer_line(status: int, headers: Mapping[str, str]) -> str:
     if VOTE in headers:
-        status = _WITHOUT_VOTE.get(status, status)
-    dates = [headers[name] for name in _ANSWERED if name in headers]
-    return " ".join([str(status), headers.get(PRIMARIES, "-"), *dates])
+        status = _STALE_LINE_STATUS.get(status, status)
+    timestamps = [headers[name] for name in _TIMESTAMPS if name in headers]
+    return " ".join([str(status), headers.get(PRIMARIES, "-"), *timestamps])
 
 
 def parse_answer(line: str) -> tuple[int, dict[str, str]]:
-    """(status, headers). Raises ValueError."""
+    """Parses a response line into its status and headers. Raises ValueError."""
     status, *values = line.split(" ")
-    if not 1 <= len(values) <= 1 + len(_ANSWERED) or len(status) != 3:
-        raise ValueError(f"no answer to {TIMES}: {line[:80]!r}")
-    primaries, *dates = values
-    headers = dict(zip(_ANSWERED, dates, strict=False))
+    if not 1 <= len(values) <= 1 + len(_TIMESTAMPS) or len(status) != 3:
+        raise ValueError(f"invalid response to {TIMES}: {line[:80]!r}")
+    primaries, *timestamps = values
+    headers = dict(zip(_TIMESTAMPS, timestamps, strict=False))
     if primaries != "-":
         headers[PRIMARIES] = primaries
-    if status in _WITH_VOTE:
-        return _WITH_VOTE[status], headers | NO_VOTE
+    if status in _STATUS_OF_STALE_LINE:
+        return _STATUS_OF_STALE_LINE[status], headers | NO_VOTE
     return int(status), headers
 
 
 def devices_in(text: str | None) -> list[int]:
-    """The ids of X-Objstore-To; what is none is left out."""
+    """Parses a list of drive IDs, as in X-Objstore-To, and skips invalid items."""
     return [int(each) for each in (text or "").split(",") if each.isascii() and each.isdigit() and len(each) < 10]
 
 
 def naming(primaries: Iterable[int]) -> dict[str, str]:
-    """The header that names these devices as the primaries."""
+    """Returns the header that lists these drives as the primaries."""
     return {PRIMARIES: ",".join(map(str, primaries))}
 
 
@@ -184,7 +193,7 @@ def primaries_in(text: str) -> frozenset[int]:
 
 
 def timestamp_in(headers: Mapping[str, str], name: str) -> Timestamp:
-    """ZERO where there is none, or one that cannot be read."""
+    """Returns the timestamp in a header, or ZERO if it is missing or invalid."""
     text = headers.get(name)
     if not text:
         return ZERO

@@ -1,27 +1,29 @@
-"""Where rows are to be sent: the databases that list what a server is asked to change.
+"""Update targets: the database replicas to which a server must send the row of a change.
 
-An object server gets the replicas of the object's container, and of the queue's container for an object that expires; a
-container server those of the account. Whoever asks several servers for the same change deals the replicas out among
-them (proxy/targets.py).
+An object server gets replicas of the object's container and, if the object expires, of the queue's container. A
+container server gets replicas of the account. A caller that sends one change to several servers distributes the targets
+among them (proxy/write/update_targets.py).
 
-    X-Container-Host         ip:port of each server, joined by commas; an IPv6 address may stand in brackets
-    X-Container-Device       its device, as many
-    X-Container-Partition    of the container in its ring
-    X-Delete-At-…, X-Account-…    the same of the queue's container, and of the account
+    X-Container-Host         ip:port of each server, separated by commas; an IPv6 address may be in brackets
+    X-Container-Device       the drive on each of these servers
+    X-Container-Partition    the container's partition
+
+    X-Delete-At-…, X-Account-…    the same for the queue's container and for the account
     X-Delete-At-Container    the name of the queue's container
 
-    X-Container-Root-Db-State          sharding state of the container, as the proxy knows it
+    X-Container-Root-Db-State          the container's sharding state, as the proxy has cached it
     X-Backend-Quoted-Container-Path    account/container of the shard that gets the row instead, percent-encoded
-    X-Backend-Container-Path           the same as it is, from older proxies
+    X-Backend-Container-Path           the same without encoding, from older proxies
 
-    X-Objstore-Container-…, X-Objstore-Delete-At-…    in the footers of a PUT: replicas that a server was to send the
-                                                      row to which fell away in the middle of the body
+    X-Objstore-Container-…, X-Objstore-Delete-At-…    in the footers of a PUT: the targets of a server that failed in
+                                                      the middle of the body
 
-    X-Objstore-Listed: 0,2   in the answer: which of the container's replicas have taken the row, by their position in
-                             X-Container-Host; "-" for none. Without it all have. A write that comes again, with the
-                             timestamp that is stored, has its row sent again, and this header in any case. A container
-                             server says the same of the account's replicas (container_change.py)
-    X-Backend-Objstore-Again: yes    the write is sent for its row alone: where it was replaced, that of what is there
+    X-Objstore-Listed: 0,2   in the response: the container replicas that have stored the row, by their position in
+                             X-Container-Host, or "-" for none. Without the header, all have. A write that is repeated
+                             with the stored timestamp resends its row and always gets this header. A container server
+                             reports the same for the account's replicas (container_change.py).
+    X-Backend-Objstore-Again: yes    the write is resent only for its row; if it has been replaced, the server sends
+                                     the row of the current version
 """
 
 from __future__ import annotations
@@ -41,20 +43,20 @@ SHARDING_STATE = "x-container-root-db-state"
 _SHARD = "x-backend-quoted-container-path"
 QUEUE_CONTAINER = "x-delete-at-container"
 FOOTERS = {CONTAINER: "x-objstore-container", QUEUE: "x-objstore-delete-at"}
-"""How the headers of each kind are named in footers."""
+"""The footer names of each kind of target."""
 LISTED = "x-objstore-listed"
 AGAIN = "x-backend-objstore-again"
 NEVER_OF_CLIENTS = frozenset(
     {SHARDING_STATE, QUEUE_CONTAINER}
     | {f"{kind}-{part}" for kind in (CONTAINER, QUEUE, ACCOUNT) for part in ("host", "device", "partition")}
 )
-"""They would have servers call addresses of a client's choice: the proxy drops them."""
+"""The proxy drops these headers from client requests, because they would make servers call arbitrary addresses."""
 TARGETS_MAX = 32
-"""Replicas that one request may name."""
+"""The most replicas that one request may name."""
 
 
 class Target(NamedTuple):
-    """A replica of a database: its server, and where it lies there."""
+    """A replica of a database: its server's address, its drive and its partition."""
 
     host: str
     port: int
@@ -67,7 +69,7 @@ class Target(NamedTuple):
 
 
 class Node(Protocol):
-    """ring.model.Node, as far as it is used here."""
+    """The part of ring.model.Node that this module uses."""
 
     @property
     def name(self) -> str: ...
@@ -85,7 +87,7 @@ def targets_of(nodes: Iterable[Node], partition: int, *, use_replication: bool =
 
 
 def encode(kind: str, targets: Sequence[Target]) -> list[tuple[str, str]]:
-    """kind: CONTAINER, QUEUE or ACCOUNT, or its name in footers. targets: of one partition."""
+    """Returns the headers for targets of one partition. kind is CONTAINER, QUEUE, ACCOUNT or a value of FOOTERS."""
     if not targets:
         return []
     return [
@@ -96,18 +98,18 @@ def encode(kind: str, targets: Sequence[Target]) -> list[tuple[str, str]]:
 
 
 def decode(kind: str, header: Header) -> tuple[Target, ...]:
-    """None when there is no such header. Raises BadRequest when they make no sense."""
+    """Parses the targets, of which there are none if the headers are absent. Raises BadRequest if they are invalid."""
     hosts, devices = header(f"{kind}-host"), header(f"{kind}-device")
     return _parsed(kind, hosts, devices, header(f"{kind}-partition")) if hosts or devices else ()
 
 
 def listed(taken: Iterable[bool]) -> dict[str, str]:
-    """The header for that. taken: of each replica, in order."""
+    """Returns the X-Objstore-Listed header, given whether each target, in order, has stored the row."""
     return {LISTED: ",".join([str(position) for position, is_taken in enumerate(taken) if is_taken]) or "-"}
 
 
 def taken_of(targets: Sequence[Target], headers: Mapping[str, str]) -> list[Target]:
-    """Those of the targets of a request that have the row, by the answer to it."""
+    """Returns the targets of a request that have stored the row, according to its response."""
     text = headers.get(LISTED)
     if text is None:
         return list(targets)
@@ -116,12 +118,12 @@ def taken_of(targets: Sequence[Target], headers: Mapping[str, str]) -> list[Targ
 
 
 def of_shard(path: str) -> tuple[str, str]:
-    """The header that sends the row to the shard account/container."""
+    """Returns the header that sends the row to the shard account/container."""
     return title(_SHARD), quoted(path)
 
 
 def shard_path(header: Header) -> str | None:
-    """account/container of the shard that gets the row; None: the container itself does."""
+    """Returns the shard that gets the row, as account/container, or None if the container itself gets it."""
     quoted_path = header(_SHARD)
     if quoted_path is not None:
         path = unquote(quoted_path)
@@ -135,7 +137,7 @@ def shard_path(header: Header) -> str | None:
 
 @lru_cache(maxsize=1024)
 def _parsed(kind: str, hosts: str | None, devices: str | None, partition: str | None) -> tuple[Target, ...]:
-    """The requests of one container say the same again and again."""
+    """Parses the headers. The result is cached, because requests for one container repeat the same values."""
     addresses, names = [_address(kind, text) for text in _listed(hosts)], _listed(devices)
     if len(addresses) != len(names) or len(names) > TARGETS_MAX:
         raise BadRequest(f"{kind}-host names {len(addresses)} servers, {kind}-device {len(names)} devices")

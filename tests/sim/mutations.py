@@ -155,7 +155,7 @@ def _one_answer() -> None:
 
 def _clocks_trusted() -> None:
     """A write has the time of its proxy's clock, whatever is there."""
-    timestamps._met = lambda reply: ZERO
+    timestamps._conflict_of = lambda reply: ZERO
 
 
 def _containers_trust_clocks() -> None:

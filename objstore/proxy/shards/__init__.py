@@ -4,5 +4,5 @@ listing     a page of the container, assembled from its shards and from the rows
 page        the items of that page and the position of the next one (pure)
 reads       the requests to roots and shards that a listing needs
 routing     the shard that gets the row of an object
-deletion    whether the container is empty
+deletion    the check that the container is empty
 """

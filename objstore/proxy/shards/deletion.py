@@ -20,7 +20,7 @@ from objstore.wire import shard_range
 
 
 def deletion_refusal(services: Services, request: Request, root: str, info: ContainerInfo) -> int | None:
-    """409 if the shards of account/container `root` hold objects, 503 if that is unknown, and None otherwise."""
+    """Returns 409 if the shards of account/container `root` hold objects, 503 if that is unknown, and else None."""
     if not info.is_sharded:
         return None
     reads = ShardReads(services, request, root, info.policy_index)

@@ -33,13 +33,13 @@ from objstore.wire.request import POLICY_INDEX
 from objstore.wire.shard_range import LISTING, State
 
 _WINDOW_ROWS_MIN = 100
-"""Rows of the first request for rows to merge, and of the one after a subdirectory was skipped."""
+"""The row limit of the first request of a merge, and of the first request after a skipped subdirectory."""
 _SHARDED_MAX = 1000
-"""Sharded containers that one listing follows. Only the root and the shards that the sharder is working on count."""
+"""The most sharded containers that one listing follows. Only the root and shards that are being split count."""
 
 
 def with_sharded_rows(services: Services, request: Request, root: str, response: Response) -> Response:
-    """The response to a GET of account/container `root`. response: the root's own, which provides the headers."""
+    """Returns the response to a GET of account/container `root`, with the headers of the root's own `response`."""
     selection = selection_of(request, services.cluster.limits.container_listing_limit)
     policy_index = count(response.headers, POLICY_INDEX)
     try:
@@ -52,7 +52,7 @@ def with_sharded_rows(services: Services, request: Request, root: str, response:
 
 
 class _Source(NamedTuple):
-    """A database that may hold rows of a span. state: of its shard range."""
+    """A database that may hold rows of a span, with the state of its shard range."""
 
     path: str
     span: Span
@@ -60,7 +60,7 @@ class _Source(NamedTuple):
 
 
 class ShardedListing:
-    """One page of one container."""
+    """The listing of one page of one container."""
 
     def __init__(self, reads: ShardReads, selection: Selection) -> None:
         self._reads = reads
@@ -74,7 +74,7 @@ class ShardedListing:
         self._window_rows = _WINDOW_ROWS_MIN
 
     def run(self) -> list[Item]:
-        """Raises ShardUnavailable."""
+        """Returns the items of the page. Raises ShardUnavailable."""
         page = self._page
         self._add_shards_of(self._reads.root)
         while (span := page.next_span(source.span for source in self._sources)) is not None:
@@ -105,18 +105,18 @@ class ShardedListing:
             ]
 
     def _holding_rows(self, covering: list[_Source]) -> list[str]:
-        """The databases that may hold rows, in the direction in which the sharder moves rows."""
+        """Returns the databases that may hold rows, in the direction in which the sharder moves rows."""
         paths = dict.fromkeys(source.path for source in sorted(covering, key=lambda source: -source.state))
         sharded = [path for path, has_rows in self._sharded.items() if has_rows and path in paths]
         return [*sharded, *(path for path in paths if path not in self._sharded)]
 
     def _listed_by_swift(self, covering: list[_Source]) -> str:
-        """The first cleaved shard that has no shards of its own, or else the innermost source."""
+        """Returns the first cleaved shard that has no shards of its own, or else the innermost source."""
         cleaved = [source.path for source in covering if source.state in LISTING]
         return next((path for path in cleaved if path not in self._sharded), cleaved[-1])
 
     def _list(self, span: Span, path: str) -> None:
-        """Take the next items of a span from the listing of one database."""
+        """Takes the next items of a span from the listing of one database."""
         page, position = self._page, self._page.position
         # The one extra item makes up for a subdirectory that has been listed already.
         selection = page.selection_in(span, min(page.missing_count + 1, self._limit_max))
@@ -131,7 +131,7 @@ class ShardedListing:
             raise ShardUnavailable(path, "its listing does not advance")
 
     def _merge(self, span: Span, paths: list[str]) -> None:
-        """Take the next items of a span from the merged rows of several databases."""
+        """Takes the next items of a span from the merged rows of several databases."""
         page, position = self._page, self._page.position
         selection = page.names_in(span, min(self._window_rows, self._limit_max))
         pages: list[list[ObjectRow]] = []
@@ -156,9 +156,10 @@ class ShardedListing:
 
 
 def _merged(pages: list[list[ObjectRow]], selection: Selection) -> tuple[list[ObjectRow], str | None]:
-    """The newest row of each name in order, up to the last name for which all pages are complete; and that name.
+    """Returns the newest row of each name in order, up to the last name for which all pages are complete.
 
-    The name is None if no page was cut off by the limit."""
+    That name is returned as well. It is None if no page was cut off by the limit.
+    """
     rows = sorted(merge_objects(row for page in pages for row in page).values(), reverse=selection.reverse)
     ends = [page[-1].name for page in pages if len(page) >= selection.limit]
     if not ends:

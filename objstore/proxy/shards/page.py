@@ -51,7 +51,7 @@ class Page:
         return self._selection.limit - len(self.items)
 
     def next_span(self, spans: Iterable[Span]) -> Span | None:
-        """The next part to list, which no bound of `spans` divides; None when the page is complete."""
+        """Returns the next span to list, which no bound of `spans` divides, or None if the page is complete."""
         if self._rest is None or self.missing_count <= 0:
             return None
         rest = self._rest
@@ -61,14 +61,14 @@ class Page:
         return next(filter(self.may_include, reversed([*parts]) if self._selection.reverse else parts), None)
 
     def may_include(self, span: Span) -> bool:
-        """Whether the markers and the prefix leave any names in a span."""
+        """Returns whether the markers and the prefix leave any names in a span."""
         if span.upper and (span.upper <= self._after or span.upper < self._prefix):
             return False
         before = _least_upper(self._before, after_prefix(self._prefix) or "")
         return not before or max(span.lower, self._after) < before
 
     def selection_in(self, span: Span, limit: int) -> Selection:
-        """The selection for the next items of a span, for add_items()."""
+        """Returns the selection for the next items of a span, for add_items()."""
         after, before = max(self._after, span.lower), _least_upper(self._before, span.upper and f"{span.upper}\0")
         if self._delimiter and after.endswith(self._delimiter):
             after += "\0"  # As a marker, this bound would hide the subdirectory of the same name.
@@ -76,11 +76,11 @@ class Page:
         return replace(self._selection, limit=limit, marker=marker, end_marker=end_marker)
 
     def names_in(self, span: Span, limit: int) -> Selection:
-        """The selection for the next objects of a span, without subdirectories, for add_objects()."""
+        """Returns the selection for the next objects of a span, without subdirectories, for add_objects()."""
         return replace(self.selection_in(span, limit), prefix=self._prefix, delimiter="", path=None)
 
     def add_items(self, items: Iterable[Item]) -> None:
-        """Add objects and subdirectories as a container server has listed them."""
+        """Adds objects and subdirectories as a container server has listed them."""
         for item in items:
             if "subdir" in item:
                 self._add_subdir(item["subdir"])
@@ -88,7 +88,7 @@ class Page:
                 self._add_object(item)
 
     def add_objects(self, objects: Iterable[Item]) -> None:
-        """Add objects, and collapse those in subdirectories."""
+        """Adds objects, and collapses those in subdirectories."""
         is_path = self._selection.path is not None
         for item in objects:
             name = item["name"]
@@ -105,14 +105,14 @@ class Page:
                 self._add_subdir(subdir)
 
     def skip_past(self, name: str) -> None:
-        """Continue after this name, unless the position is already beyond it."""
+        """Continues after this name, unless the position is already beyond it."""
         if self._selection.reverse:
             self._before = _least_upper(self._before, name)
         else:
             self._after = max(self._after, name)
 
     def finish(self, span: Span) -> None:
-        """Record that a span has no further items."""
+        """Records that a span has no further items."""
         if self._selection.reverse:
             self._rest = Span("", span.lower) if span.lower else None
         else:
@@ -135,5 +135,5 @@ class Page:
 
 
 def _least_upper(first: str, second: str) -> str:
-    """The lesser of two upper bounds, of which "" is unbounded."""
+    """Returns the lesser of two upper bounds, where "" is unbounded."""
     return min(first, second) if first and second else first or second

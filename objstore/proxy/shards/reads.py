@@ -39,14 +39,14 @@ class ShardUnavailable(Exception):
 
 
 class Items(NamedTuple):
-    """is_sharded: the container has shards, so these are not all of its items."""
+    """The items of one database. If is_sharded, the container has shards with further items."""
 
     items: list[Item]
     is_sharded: bool
 
 
 class Rows(NamedTuple):
-    """pages: the first rows and tombstones of each replica that responded. is_sharded: as in Items."""
+    """The first rows and tombstones of each replica that responded. is_sharded is as in ShardItems."""
 
     pages: list[list[ObjectRow]]
     is_sharded: bool
@@ -54,10 +54,10 @@ class Rows(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ShardReads:
-    """Reads on behalf of one client request. All methods raise ShardUnavailable.
+    """The reads on behalf of one client request. All methods raise ShardUnavailable.
 
-    root, and every `path`: account/container.
-    policy_index: the storage policy of the root.
+    root: The root as account/container, which is also the form of every `path`.
+    policy_index: The storage policy of the root.
     """
 
     services: Services
@@ -66,7 +66,7 @@ class ShardReads:
     policy_index: int
 
     def ranges(self, path: str, selection: Selection | None = None) -> list[ShardRange]:
-        """The ranges of a container that may hold current rows; only those between the markers of a selection."""
+        """Returns the ranges of a container that may hold current rows, limited to the markers of a selection."""
         query = {"states": _IN_USE}
         if selection is not None:
             query |= _query(selection)
@@ -81,7 +81,7 @@ class ShardReads:
         return ranges
 
     def items(self, path: str, selection: Selection) -> Items:
-        """An ordinary listing of one database."""
+        """Returns an ordinary listing of one database."""
         response = self._get(path, _query(selection), self._headers(selection))
         if not lists_objects_of(response.headers, self.policy_index):
             raise ShardUnavailable(path, f"the listing is not of storage policy {self.policy_index}")
@@ -94,10 +94,11 @@ class ShardReads:
         return Items(items, is_sharded(response.headers))
 
     def rows(self, path: str, selection: Selection) -> Rows | None:
-        """Rows and tombstones, from a majority of the replicas if consistency is strong and from one otherwise.
+        """Returns rows and tombstones, from a majority of the replicas if consistency is strong and from one otherwise.
 
         Replicas do not exchange rows while sharding, so no single replica is known to have them all. Returns None if
-        too few of the servers support this request."""
+        too few of the servers support this request.
+        """
         place = self._place(path)
         headers = [*self._headers(selection), shard_range.WANTS_ROWS, (WANTS_DIGEST, "yes")]
         backend = self._backend(place, _query(selection), headers)
@@ -109,7 +110,7 @@ class ShardReads:
 
     def _collect(self, path: str, place: Place, calls: PrimaryCalls) -> Rows | None:
         pages: list[list[ObjectRow]] = []
-        voters, response_count = Voters(calls.seats), 0
+        in_sync, response_count = Voters(calls.seats), 0
         has_shards = is_unsupported = False
         calls.ask_all(calls.request)
         while calls.active:
@@ -127,8 +128,8 @@ class ShardReads:
                     if status != HTTPStatus.NOT_FOUND:
                         continue
                 response_count += 1
-                voters.record(exchange.node, headers)
-            has_quorum = len(voters.seats) >= calls.seats.majority or response_count == len(calls.nodes)
+                in_sync.record(exchange.node, headers)
+            has_quorum = len(in_sync.seats) >= calls.seats.majority or response_count == len(calls.nodes)
             if pages and (has_quorum or not place.settings.is_strong):
                 return Rows(pages, has_shards)
         if is_unsupported:
@@ -136,7 +137,7 @@ class ShardReads:
         raise ShardUnavailable(path, f"{len(pages)} of {len(calls.nodes)} replicas returned their rows")
 
     def _rows_in(self, exchange: Exchange, place: Place) -> list[ObjectRow] | None:
-        """None if the body is cut off or malformed."""
+        """Returns the rows in a response, or None if the body is truncated or malformed."""
         body = exchange.read_body(place.settings.node_timeout, LISTING_BYTES_AT_MOST)
         try:
             return None if body is None else [object_row_of(item, self.policy_index) for item in json.loads(body)]

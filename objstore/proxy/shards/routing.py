@@ -25,7 +25,7 @@ from objstore.wire.lease import LEASE_S
 from objstore.wire.update_targets import shard_path
 
 _CONTAINERS_MAX = 256
-"""Containers whose ranges one worker caches."""
+"""The most containers whose ranges one worker caches."""
 
 
 class _Range(NamedTuple):
@@ -35,14 +35,14 @@ class _Range(NamedTuple):
 
 
 class _Entry(NamedTuple):
-    """ranges: in the order of ShardRange.order, in which the first range that covers a name gets its row."""
+    """The cached ranges, sorted by ShardRange.order. The first range that covers a name gets its row."""
 
     ranges: Sequence[_Range]
     expires_s: float
 
 
 class ShardRouter:
-    """One per worker."""
+    """The cache of shard ranges for routing rows. There is one instance per worker."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -50,7 +50,7 @@ class ShardRouter:
         self._fetches: SingleFlight[_Entry] = SingleFlight()
 
     def shard_for(self, request: Request, account: str, container: str, obj: str) -> str | None:
-        """account/container of the shard; None if the row goes to the root."""
+        """Returns the shard as account/container, or None if the row goes to the root."""
         root = f"{account}/{container}"
         entry = self._entries.get(root)
         if entry is None or entry.expires_s < self._services.clock.monotonic():
@@ -87,6 +87,6 @@ class ShardRouter:
 
 
 def shard_of(requests: Sequence[BackendRequest]) -> str | None:
-    """account/container of the shard that the requests of one write named; None if they named the root."""
+    """Returns the shard that the requests of one write named, as account/container, or None for the root."""
     headers = dict(requests[0].headers) if requests else {}
     return shard_path(lambda name: headers.get(title(name)))

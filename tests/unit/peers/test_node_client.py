@@ -97,7 +97,7 @@ def test_a_node_that_let_a_deadline_pass_is_left_alone_for_a_while(peers):
     client = NodeClient("tester", NO_PATIENCE, unresponsive=RecentTimeouts(clock.monotonic))
     assert isinstance(client.ask(node, "GET", "/7/first"), NodeFailure)
     again = client.ask(node, "GET", "/7/second")
-    assert isinstance(again, NodeFailure) and "a moment ago" in again.reason
+    assert isinstance(again, NodeFailure) and "after a recent timeout" in again.reason
     clock.advance(11)
     client.ask(node, "GET", "/7/third")
     until(lambda: b"/7/third" in heard)

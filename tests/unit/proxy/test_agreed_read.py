@@ -145,7 +145,7 @@ def three_differ(nodes, proxy, primaries):
 def test_where_nothing_can_be_brought_only_what_is_old_is_answered_by_one_copy(
     nodes, proxy, three_differ, monkeypatch, under_way_s, status
 ):
-    monkeypatch.setattr(agreed_read, "_UNDER_WAY_S", under_way_s)
+    monkeypatch.setattr(agreed_read, "_IN_FLIGHT_S", under_way_s)
     nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "SSYNC"
     answer = proxy.get(PATH)
     assert (answer.status, answer.body == b"never acknowledged") == (status, status == 200)
@@ -154,14 +154,14 @@ def test_where_nothing_can_be_brought_only_what_is_old_is_answered_by_one_copy(
 def test_when_levelling_has_been_tried_often_enough_what_a_majority_has_reached_is_answered(
     proxy, three_differ, monkeypatch
 ):
-    monkeypatch.setattr(agreed_read, "_LEVELLINGS", 0)
+    monkeypatch.setattr(agreed_read, "_REPAIRS_MAX", 0)
     assert proxy.get(PATH).body == b"never acknowledged"
 
 
 def test_when_levelling_has_been_tried_often_enough_who_is_brought_something_is_not_asked_again(
     nodes, unanswered, primaries, monkeypatch
 ):
-    monkeypatch.setattr(agreed_read, "_LEVELLINGS", 0)
+    monkeypatch.setattr(agreed_read, "_REPAIRS_MAX", 0)
     stop(nodes, primaries[1])
     proxy = nodes.proxy()
     ask_in_ring_order(proxy, monkeypatch)
@@ -186,7 +186,7 @@ def test_what_nobody_has_is_not_found(proxy):
 
 @pytest.mark.parametrize("is_recent", [True, False])
 def test_what_handoffs_alone_have_is_found(nodes, proxy, primaries, monkeypatch, is_recent):
-    monkeypatch.setattr(agreed_read, "_UNDER_WAY_S", 600.0 * is_recent)
+    monkeypatch.setattr(agreed_read, "_IN_FLIGHT_S", 600.0 * is_recent)
     nodes.refuses = lambda kind, node, environ: kind == "object" and node in primaries
     nodes.proxy(consistency="available").put(PATH, body=b"a")
     nodes.refuses = lambda kind, node, environ: False

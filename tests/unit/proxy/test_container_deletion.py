@@ -160,7 +160,7 @@ def test_what_is_to_be_taken_back_does_not_keep_it_in_the_listing_of_its_account
 
 
 def test_who_is_to_take_something_back_does_not_wait_for_those_who_wait_for_that(strong_nodes, machines, monkeypatch):
-    monkeypatch.setattr(info, "_UNSETTLED_S", 60.0)
+    monkeypatch.setattr(info, "_UNDECIDED_S", 60.0)
     first, second = machines
     assert first.delete(CONTAINER).status == 204
     send_row(second)
@@ -231,7 +231,7 @@ def test_a_container_that_nobody_goes_on_to_delete_is_opened_by_the_next_who_use
 
 def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(machines, monkeypatch):
     """As it is found where consistency was not strong before."""
-    monkeypatch.setattr(info, "_UNSETTLED_S", 0.1)
+    monkeypatch.setattr(info, "_UNDECIDED_S", 0.1)
     first, second = machines
     assert first.delete(CONTAINER, {"X-Timestamp": first.app._services.clock.now().internal}).status == 204
     send_row(second)
