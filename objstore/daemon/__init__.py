@@ -1,1 +1,1 @@
-"""Background work: its contract, the runner that times it, and what it reports."""
+"""The framework for background daemons: the contract of a pass, the runner that schedules passes, and their reports."""

@@ -1,6 +1,6 @@
-"""Jobs that were found and wait for their turn: bounded, and handed out so that all devices have work.
+"""A bounded queue between job discovery and the workers, which spreads the workers over the drives.
 
-Between the one who draws jobs and the workers who run them; everything here is called from green threads of one hub.
+All methods must be called from green threads of one hub.
 """
 
 from __future__ import annotations
@@ -15,34 +15,34 @@ J = TypeVar("J", bound=Job)
 
 
 class Backlog(Generic[J]):
-    """size: jobs that may wait. A job is taken from the device that has the fewest running, oldest first."""
+    """A queue of at most `size` jobs. take() returns the oldest job of the drive that has the fewest running jobs."""
 
     def __init__(self, size: int) -> None:
         assert size > 0
-        self._room = Semaphore(size)
+        self._free_slots = Semaphore(size)
         self._items = Semaphore(0)
         self._waiting: dict[str, deque[J]] = {}
         self._running: dict[str, int] = {}
         self._is_closed = False
 
     def put(self, job: J) -> None:
-        """Waits for room."""
+        """Adds a job. Waits while the queue is full."""
         assert not self._is_closed
-        self._room.acquire()
+        self._free_slots.acquire()
         self._waiting.setdefault(job.device, deque()).append(job)
         self._items.release()
 
     def close(self) -> None:
-        """There will be no more: who takes gets what is left, then None."""
+        """Ends the input. take() then returns the remaining jobs, followed by None."""
         self._is_closed = True
         self._items.release()
 
     def take(self) -> J | None:
-        """The next job; waits for one. None at the end. The taker says done() for it."""
+        """Waits for the next job, and returns None at the end. The caller must call done() for each job."""
         self._items.acquire()
         if not self._waiting:
             assert self._is_closed
-            # The next taker shall find the end too.
+            # Wake the next worker, so that it sees the end too.
             self._items.release()
             return None
         device = min(self._waiting, key=lambda name: self._running.get(name, 0))
@@ -51,7 +51,7 @@ class Backlog(Generic[J]):
         if not jobs:
             del self._waiting[device]
         self._running[device] = self._running.get(device, 0) + 1
-        self._room.release()
+        self._free_slots.release()
         return job
 
     def done(self, job: J) -> None:

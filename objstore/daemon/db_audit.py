@@ -1,8 +1,8 @@
-"""The auditor of account or container databases: each one read whole, a broken one taken out of service.
+"""The auditor of account and container databases, which reads each database in full and quarantines corrupt ones.
 
-A job is one database. Counts and indexes that do not say what the rows say are made right in place; anything else that
-SQLite finds wrong goes to quarantine at once, and replication brings a good copy. Used by account/passes/audit.py and
-container/passes/audit.py.
+Each job audits one database. Counts and indexes that disagree with the rows are repaired in place. Any other damage
+that SQLite finds causes immediate quarantine, after which replication restores a good replica. account/passes/audit.py
+and container/passes/audit.py use this module.
 """
 
 from __future__ import annotations
@@ -29,13 +29,16 @@ from objstore.runtime.devices import Devices
 from objstore.storage.quarantine import quarantined
 
 READING_SHARE = 0.25
-"""Of the time, at most, is spent on reading databases: writers wait for whoever reads theirs, and a large one is
-followed by a rest."""
+"""The largest fraction of time spent reading databases. A reader blocks the database's writers, so the auditor pauses
+after a large database."""
 
 
 @dataclass(frozen=True, slots=True)
 class AuditJob(Job):
-    """location: None for a device that cannot be read; reason says why."""
+    """The audit of one database.
+
+    location: None if the drive cannot be read. `reason` then holds the error.
+    """
 
     location: Location | None
     reason: str = ""
@@ -43,7 +46,7 @@ class AuditJob(Job):
 
 @dataclass(slots=True)
 class DatabaseAuditor:
-    """A Pass."""
+    """The Pass of the account auditor and the container auditor."""
 
     name: str
     databases: Databases
@@ -55,7 +58,7 @@ class DatabaseAuditor:
     def jobs(self, scope: Scope) -> Iterator[AuditJob]:
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
         yield from interleaved(self._jobs_of(name, scope) for name in names)
-        # Last, so that most of what this pass has found is among them.
+        # Count last, so that the number includes most of what this pass has quarantined.
         self._set_aside = sum(map(self._quarantined_on, names))
 
     def _quarantined_on(self, device: str) -> int:
@@ -77,14 +80,14 @@ class DatabaseAuditor:
 
     def run(self, job: AuditJob) -> Counts:
         if job.location is None:
-            self.logger.error("device=%s problem=%r: its databases cannot be read", job.device, job.reason)
+            self.logger.error("device=%s problem=%r: cannot read the drive's databases", job.device, job.reason)
             return {FAILURES: 1}
         database = Database(self.databases, job.location)
         try:
             return self._audit(database)
         except NotFound:
             return {}
-        except Corrupt:  # Found on the way, quarantined, and logged.
+        except Corrupt:  # The database has already been quarantined, and the error logged.
             return {"quarantined": 1, FAILURES: 1}
         except (DomainError, OSError, sqlite3.Error, Busy) as error:
             self.logger.warning("job=%s problem=%s: not audited", job.key, error)
@@ -102,20 +105,20 @@ class DatabaseAuditor:
 
     def _audit(self, database: Database) -> Counts:
         location = database.location
-        database.read(self._check_stat)  # Merges what is pending, too, and brings old tables up to date.
+        database.read(self._check_stat)  # This also merges pending rows and migrates old tables.
         for path in database.files():
-            found = self._looked_over(path, location)
+            found = self._inspect(path, location)
             if found.damage:
-                return self._mend(database, path, found.damage)
+                return self._repair(database, path, found.damage)
             if found.miscount:
                 return self._recount(database, path, found.miscount)
         return {"passed": 1}
 
-    def _looked_over(self, path: str, location: Location) -> Finding:
+    def _inspect(self, path: str, location: Location) -> Finding:
         green.sleep(self.pace.wait_s(green.monotonic()))
         started = green.monotonic()
         found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
-        # The time for which a drive hung is no load that the auditor would have to make up for by pausing.
+        # Time spent waiting for a hung drive is not load, so it must not lengthen the pause.
         self.databases.threads.check(location.device_path)
         ended = green.monotonic()
         self.pace.charge(ended, ended - started)
@@ -125,14 +128,14 @@ class DatabaseAuditor:
         if connection.execute(f"SELECT 1 FROM {self.databases.kind.stat_table}").fetchone() is None:
             raise MissingStat
 
-    def _mend(self, database: Database, path: str, damage: str) -> Counts:
-        """A damaged index is made anew of its rows; any other damage takes the database out of service."""
+    def _repair(self, database: Database, path: str, damage: str) -> Counts:
+        """Rebuilds damaged indexes from the rows, and quarantines the database if any damage remains."""
         if path == database.current():
-            # An open handle may remember pages as they were: what counts is what is on the disk.
+            # An open handle may have cached old pages, but the state on disk is what matters.
             database.look(self.databases.handles.forget, path)
             left = database.write(lambda connection: reindex(connection, self.databases.kind))
             if not left:
-                self.logger.error("path=%r reason=%r: damaged index made anew", path, damage)
+                self.logger.error("path=%r reason=%r: rebuilt a damaged index", path, damage)
                 return {"reindexed": 1, FAILURES: 1}
             damage = f"{damage}; {left}"
         raise database.quarantine(path, damage)
@@ -141,7 +144,7 @@ class DatabaseAuditor:
         datadir = database.location.datadir
 
         def change(connection: sqlite3.Connection) -> str:
-            # Seen again under the lock: the file may have been replaced meanwhile.
+            # Check again under the lock, because the file may have been replaced.
             reason = miscount(connection, datadir)
             if reason:
                 recount(connection, datadir)
@@ -150,18 +153,18 @@ class DatabaseAuditor:
         if path != database.current():
             return {FAILURES: 1}
         if database.write(change):
-            self.logger.error("path=%r reason=%r: wrong counts made right", path, reason)
+            self.logger.error("path=%r reason=%r: corrected wrong counts", path, reason)
         return {"recounted": 1, FAILURES: 1}
 
 
 @dataclass(frozen=True)
 class AccountAuditorSettings(DaemonSettings):
-    """Checks account databases, and takes broken ones out of service."""
+    """Checks account databases and quarantines corrupt ones."""
 
     OF_ONE_MACHINE = LEISURELY
 
     interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
-    accounts_per_second: float = setting("200", decimal(0), "Databases read a second, at most; 0: no limit.")
+    accounts_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")
 
     @property
     def rate(self) -> Rate:
@@ -170,12 +173,12 @@ class AccountAuditorSettings(DaemonSettings):
 
 @dataclass(frozen=True)
 class ContainerAuditorSettings(DaemonSettings):
-    """Checks container databases, and takes broken ones out of service."""
+    """Checks container databases and quarantines corrupt ones."""
 
     OF_ONE_MACHINE = LEISURELY
 
     interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
-    containers_per_second: float = setting("200", decimal(0), "Databases read a second, at most; 0: no limit.")
+    containers_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")
 
     @property
     def rate(self) -> Rate:

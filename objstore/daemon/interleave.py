@@ -1,4 +1,4 @@
-"""Taking turns between disks: the order in which a pass offers its jobs, so that every disk has work from the start."""
+"""Round-robin ordering of a pass's jobs, so that every drive has work from the start."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ T = TypeVar("T")
 
 
 def interleaved(sources: Iterable[Iterable[T]]) -> Iterator[T]:
-    """One of each source in turn, lazily; sources that end drop out."""
-    turns = [iter(source) for source in sources]
-    while turns:
-        for source in list(turns):
+    """Lazily yields one item from each source in turn, until all sources are exhausted."""
+    iterators = [iter(source) for source in sources]
+    while iterators:
+        for source in list(iterators):
             try:
                 yield next(source)
             except StopIteration:
-                turns.remove(source)
+                iterators.remove(source)

@@ -1,9 +1,10 @@
-"""What StatsD is told of a daemon's job: its counts under the names that Swift's daemons use. Pure.
+"""The StatsD metrics of a daemon's job, under the names that Swift's daemons use. Pure.
 
-Source: https://docs.openstack.org/swift/latest/metrics/all.html. A count that has no name there is
-not sent: daemons.recon has them all. `timing` is that of a job, which is a database for the daemons of databases, a
-piece of the disk or of a queue for others; object-replicator tells partitions that belong here (update) from those that
-were brought home (delete).
+Counters for which Swift has no name are not sent, but daemons.recon has all of them. `timing` is the duration of a job.
+For the database daemons a job is one database, and for the others it is a part of a drive or of a queue. The object
+replicator distinguishes primary partitions (`update`) from reverted handoffs (`delete`).
+
+Source: https://docs.openstack.org/swift/latest/metrics/all.html.
 """
 
 from __future__ import annotations
@@ -51,19 +52,19 @@ _NAMES: Mapping[str, Mapping[str, str]] = {
     },
 }
 _UNLINKED = ("success", "superseded")
-"""Counts of object-updater after which a file of async_pending is gone."""
+"""The object updater's counters that each stand for a file removed from async_pending."""
 _COUNTED_JOBS = ("account-replicator", "container-replicator")
 
 
 def job_metrics(daemon: str, device: str, counts: Counts, elapsed_s: float) -> list[Metric]:
-    """The metrics of a job that has ended."""
+    """Returns the metrics of a finished job."""
     found = [counted(f"{daemon}.{name}", amount) for name, amount in _named(daemon, device, counts)]
     if daemon == "object-replicator":
         return found + _partition(daemon, device, counts, elapsed_s)
     if daemon in _COUNTED_JOBS:
         found.append(counted(f"{daemon}.attempts"))
         if counts.get(FAILURES):
-            return found  # Their timing is that of attempts without a failure.
+            return found  # These daemons report timing only for attempts without a failure.
     found.append(timed(f"{daemon}.timing", elapsed_s))
     return found
 

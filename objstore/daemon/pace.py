@@ -1,18 +1,21 @@
-"""Going no faster than so many a second: when the next may go, worked out from a clock that is handed in. Pure.
+"""A rate limiter that computes delays from times that the caller supplies. Pure.
 
-The runner paces jobs with it; a pass paces what is smaller than a job (rows of one container, bytes of one file) with
-Paces of its own.
+The runner uses it to pace jobs. Passes use their own instances for smaller units, such as the rows of one container or
+the bytes of one file.
 """
 
 from __future__ import annotations
 
 BURST_S = 0.5
-"""What was not used is kept for so long: a pause is made good for at most this many seconds' worth."""
+"""The time for which unused allowance is saved. A burst after a pause is limited to this many seconds' worth."""
 
 
 class Pace:
-    """per_second: how many may go; 0 is no limit. burst_s: for how long what was not used is kept. One owner; not for
-    several threads."""
+    """A rate limiter. It is not thread-safe.
+
+    per_second: The allowed rate. 0 means no limit.
+    burst_s: The time for which unused allowance is saved.
+    """
 
     __slots__ = ("_per_second", "_burst_s", "_free_at")
 
@@ -27,16 +30,16 @@ class Pace:
         return self._per_second == 0
 
     def charge(self, now: float, amount: float = 1) -> None:
-        """`amount` went at `now` (monotonic seconds)."""
+        """Records that `amount` units were used at `now`, in monotonic seconds."""
         if self._per_second and amount > 0:
             self._free_at = max(self._free_at, now - self._burst_s) + amount / self._per_second
 
     def wait_s(self, now: float) -> float:
-        """Seconds until the next may go; 0.0 for at once."""
+        """Returns the seconds until the next unit is allowed, or 0.0 if it is allowed now."""
         return max(0.0, self._free_at - now)
 
     def allowance(self, now: float) -> int | None:
-        """How many may go at once, so that the pace is kept over BURST_S; None for any number, 0 for none yet."""
+        """Returns the number of units allowed now, so that the rate holds over the burst time. None means no limit."""
         if not self._per_second:
             return None
         if self.wait_s(now) > 0:

@@ -1,16 +1,18 @@
-"""The contract of everything that runs in the background: a Pass finds Jobs, and runs one when it is told to.
+"""The contract of all background work: a Pass discovers jobs, and runs each one when the runner calls it.
 
-Replicators, auditors, updaters, the expirer and the reaper say *what* is to be done. When, how often, how fast, on
-which devices and in how many threads is decided by the runner (daemon/runner.py) alone, so that one set of options,
-signals, recon entries and metrics serves them all.
+Replicators, auditors, updaters, the expirer and the reaper define what to do. The runner (daemon/runner.py) alone
+decides when, how often, how fast, on which drives and in how many threads. All daemons therefore share one set of
+options, signals, recon entries and metrics.
 
-Rules every pass keeps:
-1. A job is safe to run again, and safe to be cut off between any two of its effects: the runner may be killed.
-2. A job takes seconds, not hours; what is larger is several jobs.
-3. jobs() only looks at the disk, is drawn lazily, from a native thread, and never touches a green primitive or the log.
-   run() is called in a green thread; disk work that can stall goes through its engine's seam.
-4. What a job cannot do (a peer away, a file unreadable) it counts under `failures` and leaves as it is.
-   It raises only what is a bug or what must stop the pass; the runner logs that, counts it and goes on.
+Every pass follows these rules:
+
+1. A job is idempotent and can be interrupted between any two of its effects, because the runner may be killed.
+2. A job takes seconds, not hours. Larger work is split into several jobs.
+3. jobs() only reads from the drives. The runner iterates it lazily in a native thread, so it must not use green
+   primitives or the log. run() is called in a green thread, and sends disk work that can stall to the drive's threads.
+4. A job counts work that it cannot do (a peer is down, a file is unreadable) under `failures`, and leaves the data
+   unchanged. It raises only for bugs and for errors that must stop the pass. The runner logs and counts the error, and
+   continues.
 """
 
 from __future__ import annotations
@@ -20,17 +22,24 @@ from dataclasses import dataclass, field
 from typing import Protocol, TypeVar, runtime_checkable
 
 Counts = Mapping[str, int]
-"""What a job did, by name: {"success": 3, "failures": 1, "bytes": 4096}. The runner adds them up."""
+"""A job's counters, such as {"success": 3, "failures": 1, "bytes": 4096}. The runner adds them up."""
 
 FAILURES = "failures"
-"""The one count the runner knows: a pass that has some is reported as incomplete."""
+"""The only counter that the runner interprets. A pass with failures is reported as incomplete."""
 
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """What a pass is asked to look at; None is everything. devices: names as in the ring. partitions: indexes.
-    policies: indexes, of passes over objects. Given by --devices, --partitions and --policies of every daemon.
-    is_share: these are the devices of one process of several that together do all (worker_share.py)."""
+    """The part of a node's data that a pass covers, from the options --devices, --partitions and --policies.
+
+    A field that is None means no restriction.
+
+    devices: Drive names, as in the ring.
+    partitions: Partition numbers.
+    policies: Policy indexes, for passes over objects.
+    is_share: Whether `devices` is the share of one of several processes that together cover all drives
+    (worker_share.py).
+    """
 
     devices: frozenset[str] | None = None
     partitions: frozenset[int] | None = None
@@ -39,7 +48,7 @@ class Scope:
 
     @property
     def is_everything(self) -> bool:
-        """Whether nothing is left out: what a pass over it found is worth reporting."""
+        """Whether nothing is excluded, so that the results of a pass are worth reporting."""
         return (self.devices is None or self.is_share) and self.partitions is None and self.policies is None
 
     def has_device(self, device: str) -> bool:
@@ -57,10 +66,12 @@ EVERYTHING = Scope()
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One piece of a pass; passes subclass it with what they need to run it.
+    """One unit of a pass's work. Passes subclass it to add their own fields.
 
-    key: what it is about, unique within the pass, e.g. "sdb1/objects-1/1723"; shown in the log and in progress.
-    device: the disk it will load, "" for none; the runner spreads its threads over devices."""
+    key: An identifier that is unique within the pass, such as "sdb1/objects-1/1723". It appears in logs and progress
+    reports.
+    device: The drive that the job uses, or "" for none. The runner spreads its threads over the drives.
+    """
 
     key: str
     device: str
@@ -72,8 +83,11 @@ FoundJob = TypeVar("FoundJob", bound=Job, covariant=True)
 
 @dataclass(frozen=True, slots=True)
 class PassReport:
-    """What the runner knows at the end of a pass. started_s, elapsed_s: wall seconds. is_complete: every job was run
-    and none counted a failure."""
+    """The result of a pass.
+
+    started_s, elapsed_s: The start as Unix time, and the duration, in seconds.
+    is_complete: Whether every job was run and none counted a failure.
+    """
 
     started_s: float
     elapsed_s: float
@@ -83,28 +97,37 @@ class PassReport:
 
 
 class Pass(Protocol[J]):
-    """One kind of background work. name: as in commands, logs and `ps`, e.g. "object-updater"."""
+    """One kind of background work.
+
+    name: The daemon's name in commands, logs and `ps`, such as "object-updater".
+    """
 
     name: str
 
     def jobs(self, scope: Scope) -> Iterator[J]:
-        """Everything there is to do now, in an order that does the most urgent first."""
+        """Yields all current jobs, the most urgent first."""
         ...
 
     def run(self, job: J) -> Counts:
-        """Do one job. Returns what was done; raises only bugs (see the rules above)."""
+        """Runs one job and returns its counters. Rule 4 above states when it may raise."""
         ...
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
-        """Called after the last job of a pass: the entries for the recon file of this pass's server type
-        (Swift's keys where it has one), {} for none."""
+        """Returns the entries for the recon file of the daemon's server type, or {} for none.
+
+        The runner calls it after the last job of a pass. The entries use Swift's keys where Swift has them.
+        """
         ...
 
 
 @runtime_checkable
 class Finding(Protocol[FoundJob]):
-    """A Pass whose jobs find further ones, as those of a comparison do."""
+    """A Pass whose jobs can produce further jobs, as a comparison of replicas does."""
 
     def further_jobs(self) -> Iterator[FoundJob]:
-        """What the jobs so far have found; drawn like jobs() when all of them have been run, until there is nothing."""
+        """Yields the jobs that earlier jobs have produced.
+
+        The runner calls it after all jobs have run, under the same rules as jobs(), and repeats until it yields
+        nothing.
+        """
         ...

@@ -1,11 +1,11 @@
-"""The recon cache: what passes leave behind for whoever asks how the node is doing. See doc/formats/servers.md.
+"""The recon cache: files in which passes leave their reports for monitoring tools. See doc/formats/servers.md.
 
     <directory>/account.recon  container.recon  object.recon     one JSON object on one line
-    <directory>/daemons.recon                                    ours: a key per daemon (runner.py says what)
+    <directory>/daemons.recon                                    objstore's own: a key per daemon (see runner.py)
 
-A merge replaces the keys it names and leaves the others; the value {} removes its key. Writers of several processes
-(and Swift's own daemons beside them) take turns by flock on the file itself; a reader never sees half a file, because
-the new one is renamed into place. Nothing here is worth a sync: after a crash the next pass writes it again.
+A merge replaces the keys that it names and keeps the others. The value {} removes a key. Writers in several processes,
+including Swift's daemons, serialize through flock on the file itself. A reader never sees a partial file, because each
+new version is renamed into place. The files are not synced, because the next pass rewrites them after a crash.
 """
 
 from __future__ import annotations
@@ -24,19 +24,18 @@ LOCK_TIMEOUT_S = 2.0
 SIZE_LIMIT = 16 << 20
 _POLL_S = 0.02
 DAEMONS = "daemons"
-"""The kind of our own file."""
+"""The `kind` of objstore's own recon file."""
 QUARANTINED_ITEMS = "quarantined_items"
-"""Our key in account.recon, container.recon and object.recon: what lies in quarantine, as a daemon has counted it."""
+"""objstore's key in account.recon, container.recon and object.recon for a daemon's count of quarantined items."""
 
 
 def recon_file(directory: Path, kind: str) -> Path:
-    """kind: account, container, object, drive, relinker, or daemons."""
+    """Returns the path of a recon file. `kind` is account, container, object, drive, relinker or daemons."""
     return directory / f"{kind}.recon"
 
 
 def read(path: Path) -> dict[str, Any]:
-    """What a recon file says; {} when there is none, or it cannot be understood. Raises OSError for one that is there
-    and cannot be read."""
+    """Returns the content of a recon file, or {} if it is missing or malformed. Raises OSError if it cannot be read."""
     try:
         with open(path, "rb") as file:
             return _parsed(file.read(SIZE_LIMIT))
@@ -45,8 +44,10 @@ def read(path: Path) -> dict[str, Any]:
 
 
 def drive_errors(known: Mapping[str, Any]) -> dict[str, int] | None:
-    """Errors in the kernel's log by drive, as objstore-drive-audit has last left them in drive.recon: a drive without
-    any is missing. None: it has not run."""
+    """Returns the kernel log's error counts by drive, as objstore-drive-audit last wrote them to drive.recon.
+
+    Drives without errors are omitted. Returns None if the command has not run.
+    """
     if "drive_audit_errors" not in known:
         return None
     found = known.get("drive_audit_devices")
@@ -55,13 +56,15 @@ def drive_errors(known: Mapping[str, Any]) -> dict[str, int] | None:
 
 
 def merge(path: Path, entries: Mapping[str, object]) -> None:
-    """Put entries into a recon file. Blocks; called from native threads. Raises OSError (also when the file stayed
-    locked by somebody else for LOCK_TIMEOUT_S)."""
+    """Merges entries into a recon file. Blocks, so it must run in a native thread.
+
+    Raises OSError, also if another process holds the file's lock for LOCK_TIMEOUT_S.
+    """
     change(path, lambda known: entries)
 
 
 def change(path: Path, entries_of: Callable[[Mapping[str, Any]], Mapping[str, object]]) -> None:
-    """As merge(), of what entries_of() makes of what the file says now; nobody changes it in between."""
+    """Like merge(), but computes the entries from the file's current content, under the file's lock."""
     path.parent.mkdir(parents=True, exist_ok=True)
     fd = _locked(path)
     try:
@@ -78,7 +81,8 @@ def change(path: Path, entries_of: Callable[[Mapping[str, Any]], Mapping[str, ob
 
 
 def _locked(path: Path) -> int:
-    """A descriptor that holds the lock of the file that stands under the path now: a writer renames a new one there."""
+    """Returns a locked descriptor of the file that is currently at the path. Retries if a writer has replaced the
+    file."""
     deadline = time.monotonic() + LOCK_TIMEOUT_S
     while True:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)

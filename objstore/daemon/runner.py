@@ -1,20 +1,26 @@
-"""Runs a Pass: once, or again and again. The only place of looping, intervals, pacing, back-off and reports.
+"""The runner, which executes a Pass once or repeatedly. All looping, intervals, pacing, back-off and reporting are
+here.
 
-Jobs are drawn in a native thread, some at a time, so that walking a disk stops nobody; `concurrency` green threads run
-them. Between two passes lies the rest of the interval, give or take a tenth, so that the nodes of a cluster do not walk
-in step. A pass that failed wholly is tried again later and later, at most BACK_OFF_MAX_S later.
+A native thread discovers jobs in batches, so that walking a drive does not block the event loop. `concurrency` green
+threads run them. Between two passes the runner sleeps for the rest of the interval, with a jitter of 10 %, so that the
+nodes of a cluster do not run in step. A pass that failed entirely is retried with exponential back-off, up to
+BACK_OFF_MAX_S.
 
-A drive that is taken out of service (runtime/drive_health.py) does not hold up the others. A job that waits for it is
-left behind and counts as a failure. A search for jobs that waits for it is broken off, and begun again without it.
+A drive that is out of service (runtime/drive_health.py) does not hold up the others. A job that waits for that drive is
+left running and counts as a failure. If job discovery waits for it, the pass is aborted and restarted without the
+drive.
 
-After every pass the recon file of the daemon's kind gets what the pass says of itself, and daemons.recon an entry of
-ours under the daemon's name (`objstore status` reads it):
+After every pass, the runner writes the pass's own report to the recon file of the daemon's server type. It also writes
+an entry under the daemon's name to daemons.recon, which `objstore status` reads:
+
     {"state": "waiting", "started": 1795238410.2, "elapsed": 0.5, "jobs": 12, "failures": 0, "is_complete": true,
      "counts": {"success": 12}, "passes": 7, "failed_passes": 0, "interval": 30.0, "pid": 4711,
      "totals": {"jobs": 84, "success": 84}}
-state: "running", said of the first pass and of one that takes more than BRIEF_S (the other values are then those of the
-pass before; "done": jobs so far), or "waiting". Where several processes do the pass, each has an entry, NAME #0 and so
-on. totals: of all passes, whatever process did them.
+
+`state` is "running" during the first pass and during any pass that takes longer than BRIEF_S, and "waiting" otherwise.
+While it is "running", `done` counts the jobs so far and the other values describe the previous pass. `totals` covers
+all passes, including those of earlier processes. If several processes share the pass, each has its own entry, named
+"NAME #0" and so on.
 """
 
 from __future__ import annotations
@@ -47,20 +53,22 @@ from objstore.runtime.stalls import unless_stalled
 
 DRAWN_AT_ONCE = 64
 DRAWN_FOR_S = 0.05
-"""A thread that draws hands over what it has after so long."""
+"""The time after which the discovery thread returns the jobs that it has found so far."""
 BACKLOG = 512
 BACK_OFF_MAX_S = 600.0
 FIRST_PASS_MAX_S = 10.0
-"""The first pass begins at a random moment before this, or within the interval if that is shorter."""
+"""The first pass starts after a random delay of at most this time, or of the interval if that is shorter."""
 BRIEF_S = 1.0
 PROGRESS_INTERVAL_S = 10.0
 PAUSE_MIN_S = 0.05
 TELL_AGAIN_S = 5.0
-"""What the recon files did not take (somebody held the lock, the disk was full) is told again after so long."""
+"""The time after which a failed write to a recon file is retried, for example if the file was locked or the disk
+full."""
 CPU_SAVED_S = 900.0
-"""Processor time that was not used is kept for so long: a small node's pass is over at once, a large one's spread."""
+"""The time for which unused CPU allowance is saved. A small node's pass thus runs at full speed, and a large node's is
+spread out."""
 STOP_GRACE_S = 0.8
-"""Jobs under way get so long to end when the daemon is told to stop; then they are cut off (pass_.py, rule 1)."""
+"""The time that running jobs get to finish when the daemon stops. They are then killed (rule 1 in pass_.py)."""
 
 J = TypeVar("J", bound=Job)
 T = TypeVar("T")
@@ -70,8 +78,11 @@ _log = logging.getLogger("objstore.daemon")
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """When and how fast. recon_directory: None reports nowhere. cpu_percent: of a core, for passes of run_forever;
-    0: no limit."""
+    """The timing and rate limits of a daemon.
+
+    recon_directory: The directory for reports, or None to write none.
+    cpu_percent: The percentage of a core that the passes of run_forever() may use. 0 means no limit.
+    """
 
     interval_s: float
     concurrency: int = 1
@@ -81,9 +92,14 @@ class Schedule:
 
 
 class Runner(Generic[J]):
-    """One pass of one process. uniform(low, high): where jitter comes from. statsd: who is told of every job.
-    share: which disks are this process', where several do the pass; None for all. cpu_s: processor time that this
-    process has used. drives_root: the directory that holds the node's drives; None if they are not watched."""
+    """The runner of one Pass in one process.
+
+    uniform: The source of jitter, called as uniform(low, high).
+    statsd: The receiver of each job's metrics.
+    share: This process's drives, if several processes share the pass. None means all drives.
+    cpu_s: Returns the CPU time that this process has used.
+    drives_root: The directory that holds the node's drives, or None if their health is not monitored.
+    """
 
     def __init__(
         self,
@@ -110,7 +126,7 @@ class Runner(Generic[J]):
         self._cpu_pace = Pace(0.0)
         self._threads = green.ThreadPool(1)
         self._reporting = green.ThreadPool(1)
-        """Another thread: a pass that hangs on a disk is reported, too."""
+        """A separate thread, so that a pass that hangs on a drive is still reported."""
         self._workers: list[green.Task] = []
         self._busy = 0
         self._is_stopping = False
@@ -128,7 +144,7 @@ class Runner(Generic[J]):
         return self._pass.name
 
     def run_forever(self, scope: Scope = EVERYTHING) -> None:
-        """Pass after pass until stop()."""
+        """Runs passes until stop() is called."""
         self._cpu_pace = Pace(self._schedule.cpu_percent / 100, CPU_SAVED_S)
         self._pause(self._uniform(0.0, min(self._schedule.interval_s, FIRST_PASS_MAX_S)))
         while not self._is_stopping:
@@ -146,23 +162,24 @@ class Runner(Generic[J]):
             )
 
     def run_once(self, scope: Scope = EVERYTHING) -> PassReport:
-        """One pass over everything in scope; what came of it. Raises nothing that a pass or a job raises."""
+        """Runs one pass over the scope and returns its report. Errors of the pass and its jobs are logged, not
+        raised."""
         tally = _Tally(self._clock)
         self._outages, self._has_lost_drive = sum(drive.outages for drive in self._drives()), False
         announcing = green.spawn(self._announce, tally)
         try:
             scope = self._narrowed(scope)
-            is_drawn = self._run_jobs(scope, tally)
+            is_discovered = self._run_jobs(scope, tally)
         finally:
             announcing.kill()
-        report = tally.report(is_drawn and not self._is_stopping)
+        report = tally.report(is_discovered and not self._is_stopping)
         self._ended(
-            report, scope, has_failed_wholly=(not is_drawn or tally.has_failed_wholly) and not self._lacks_drive
+            report, scope, has_failed_wholly=(not is_discovered or tally.has_failed_wholly) and not self._lacks_drive
         )
         return report
 
     def stop(self) -> None:
-        """Start nothing more, let what runs end for a moment, then cut it off. Waits for that."""
+        """Starts no further jobs, waits up to STOP_GRACE_S for the running ones, and then kills them."""
         self._is_stopping = True
         if self._wake is not None and not self._wake.is_set:
             self._wake.set()
@@ -175,68 +192,73 @@ class Runner(Generic[J]):
     # One pass
 
     def _announce(self, tally: _Tally) -> None:
-        """That a pass runs. At rest most are over at once, and saying so twice would cost as much as they do."""
+        """Reports that a pass is running, unless it ends quickly.
+
+        On an idle node most passes end at once, and a second report would cost as much as the pass itself.
+        """
         green.sleep(0.0 if self._last is None else BRIEF_S)
-        self._tell_progress("running", tally)
+        self._report_progress("running", tally)
 
     def _narrowed(self, scope: Scope) -> Scope:
-        """A scope without what other processes do. None of them does a disk that cannot be listed."""
+        """Returns this process's share of the scope, which is empty if the drives cannot be listed."""
         if self._share is None:
             return scope
         try:
             return self._search(partial(self._share.of, scope))
         except (OSError, DeviceUnavailable) as error:
-            _log.error("daemon=%s error=%s: the disks cannot be listed", self.name, error)
+            _log.error("daemon=%s error=%s: cannot list the drives", self.name, error)
             return replace(scope, devices=frozenset())
 
     def _run_jobs(self, scope: Scope, tally: _Tally) -> bool:
-        """Whether all jobs there are were found; each of them was run, or the runner is stopping."""
+        """Runs all jobs, unless the runner is stopping. Returns whether job discovery was complete."""
         pace = Pace(self._schedule.rate.per_second)
-        is_drawn = self._run_drawn(lambda: self._pass.jobs(scope), pace, tally)
-        while is_drawn and isinstance(self._pass, Finding):
+        is_discovered = self._run_discovered(lambda: self._pass.jobs(scope), pace, tally)
+        while is_discovered and isinstance(self._pass, Finding):
             before = tally.job_count
-            is_drawn = self._run_drawn(self._pass.further_jobs, pace, tally)
+            is_discovered = self._run_discovered(self._pass.further_jobs, pace, tally)
             if tally.job_count == before:
                 break
-        return is_drawn
+        return is_discovered
 
-    def _run_drawn(self, jobs: Callable[[], Iterator[J]], pace: Pace, tally: _Tally) -> bool:
+    def _run_discovered(self, jobs: Callable[[], Iterator[J]], pace: Pace, tally: _Tally) -> bool:
         backlog: Backlog[J] = Backlog(BACKLOG)
         self._workers = [green.spawn(self._work, backlog, pace, tally) for _ in range(self._schedule.concurrency)]
         try:
-            is_drawn = self._draw(jobs, backlog, tally)
+            is_discovered = self._discover(jobs, backlog, tally)
             backlog.close()
             for task in self._workers:
-                _joined(task)
+                _join(task)
         finally:
             for task in self._workers:
                 task.kill()
-        return is_drawn
+        return is_discovered
 
-    def _draw(self, jobs: Callable[[], Iterator[J]], backlog: Backlog[J], tally: _Tally) -> bool:
+    def _discover(self, jobs: Callable[[], Iterator[J]], backlog: Backlog[J], tally: _Tally) -> bool:
         try:
             found = self._search(lambda: iter(jobs()))
             while not self._is_stopping:
-                some, end = self._search(partial(_some_of, found, self._clock.monotonic))
-                for job in some:
+                batch, end = self._search(partial(_next_batch, found, self._clock.monotonic))
+                for job in batch:
                     backlog.put(job)
                 if isinstance(end, StopIteration):
                     return True
                 if end is not None:
                     raise end
                 if tally.is_progress_due():
-                    self._tell_progress("running", tally)
+                    self._report_progress("running", tally)
         except DeviceUnavailable as error:
-            _log.warning("daemon=%s problem=%r: the pass was broken off", self.name, str(error))
+            _log.warning("daemon=%s problem=%r: pass aborted", self.name, str(error))
             tally.failed()
-        except Exception:  # The job boundary: the pass is incomplete, and tried again.
-            _log.exception("daemon=%s: the pass was broken off while it looked for work", self.name)
+        except Exception:  # The job boundary: the pass counts as incomplete and is retried.
+            _log.exception("daemon=%s: pass aborted during job discovery", self.name)
             tally.failed()
         return False
 
     def _search(self, step: Callable[[], T]) -> T:
-        """One step of the search for jobs, in a native thread. Raises DeviceUnavailable if it waits for a drive that
-        went out of service during this pass."""
+        """Runs one step of job discovery in a native thread.
+
+        Raises DeviceUnavailable if the step stalls and a drive has gone out of service during this pass.
+        """
         try:
             return self._unless_stalled(partial(self._threads.run, step), self._check_drives)
         except DeviceUnavailable:
@@ -244,7 +266,7 @@ class Runner(Generic[J]):
             raise
 
     def _check_drives(self) -> None:
-        """The search walks all drives, so any of them may be the one that holds it up."""
+        """Probes all drives, because job discovery walks all of them and may be waiting for any one."""
         drives = self._drives()
         for drive in drives:
             drive.suspect()
@@ -259,8 +281,11 @@ class Runner(Generic[J]):
                 drive.check()
 
     def _unless_stalled(self, function: Callable[[], T], check: Callable[[], None]) -> T:
-        """Call a function in a green thread, and check() now and then while it lasts. If check() raises, the function
-        is left to end by itself: a write that has started must keep its locks and descriptors."""
+        """Calls a function, and calls check() periodically while it runs.
+
+        If check() raises, the function keeps running, because a write that has started must keep its locks and
+        descriptors.
+        """
         if self._drives_root is None:
             return function()
         return unless_stalled(function, check)
@@ -275,11 +300,11 @@ class Runner(Generic[J]):
     def _work(self, backlog: Backlog[J], pace: Pace, tally: _Tally) -> None:
         while (job := backlog.take()) is not None:
             for each in (self._cpu_pace, pace):
-                self._wait_for_turn(each)
+                self._throttle(each)
             if not self._is_stopping:
                 used_s = self._cpu_s()
                 counts = self._run_one(job)
-                # Of the whole process, whatever else ran in it meanwhile: rather too slow than too fast.
+                # This measures the whole process, including concurrent work, and so errs on the slow side.
                 self._cpu_pace.charge(self._clock.monotonic(), self._cpu_s() - used_s)
                 tally.add(counts)
                 self._totals.add(counts)
@@ -288,26 +313,26 @@ class Runner(Generic[J]):
 
     def _run_one(self, job: J) -> Counts:
         if self._statsd is None:
-            return self._guarded(job)
+            return self._run_safely(job)
         started = self._clock.monotonic()
-        counts = self._guarded(job)
+        counts = self._run_safely(job)
         self._statsd.event(*job_metrics(self.name, job.device, counts, self._clock.monotonic() - started))
         return counts
 
-    def _guarded(self, job: J) -> Counts:
+    def _run_safely(self, job: J) -> Counts:
         self._busy += 1
         try:
             return self._unless_stalled(partial(self._pass.run, job), partial(self._check_drive_of, job))
         except DeviceUnavailable as error:
-            _log.warning("daemon=%s job=%r problem=%r: not done", self.name, job.key, str(error))
+            _log.warning("daemon=%s job=%r problem=%r: job not completed", self.name, job.key, str(error))
             return {FAILURES: 1}
-        except Exception:  # The job boundary: one job's bug must not keep the others from being done.
+        except Exception:  # The job boundary: a bug in one job must not prevent the others from running.
             _log.exception("daemon=%s job=%r: failed", self.name, job.key)
             return {FAILURES: 1}
         finally:
             self._busy -= 1
 
-    def _wait_for_turn(self, pace: Pace) -> None:
+    def _throttle(self, pace: Pace) -> None:
         while not self._is_stopping and (seconds := pace.wait_s(self._clock.monotonic())) > 0:
             green.sleep(min(seconds, 1.0))
 
@@ -347,20 +372,20 @@ class Runner(Generic[J]):
         )
         try:
             entries = self._pass.finished(report)
-        except Exception:  # The job boundary, as in _run_one.
-            _log.exception("daemon=%s: its report failed", self.name)
+        except Exception:  # The job boundary, as in _run_safely().
+            _log.exception("daemon=%s: cannot build the report of the pass", self.name)
             entries = {}
         if entries and scope.is_everything:
             self._change(kind_of(self.name), lambda known: self._reported(known, scope, entries))
-        self._tell_progress("waiting", None)
+        self._report_progress("waiting", None)
 
     def _reported(self, known: Mapping[str, Any], scope: Scope, entries: Mapping[str, object]) -> Mapping[str, object]:
-        """The entries to put into the recon file of our kind, which now holds `known`."""
+        """Returns the entries to merge into the server type's recon file, whose current content is `known`."""
         if self._share is None:
             return {**entries, **forgotten(self.name)}
         return merged_report(known, self.name, self._share, scope.devices or (), entries)
 
-    def _tell_progress(self, state: str, tally: _Tally | None) -> None:
+    def _report_progress(self, state: str, tally: _Tally | None) -> None:
         entry: dict[str, Any] = {
             "state": state,
             "passes": self._pass_count,
@@ -394,7 +419,8 @@ class Runner(Generic[J]):
         return self.name if self._share is None else f"{self.name} #{self._share.index}"
 
     def _outdated(self, known: Mapping[str, Any]) -> dict[str, object]:
-        """Entries to remove: of processes that there were when this daemon had more of them, or fewer."""
+        """Returns the entries to remove: those left from a time when this daemon had a different number of
+        processes."""
         if self._share is not None and self._share.index:
             return {}
         count = 0 if self._share is None else self._share.count
@@ -410,15 +436,21 @@ class Runner(Generic[J]):
             self._reporting.run(recon.change, recon.recon_file(directory, kind), entries_of)
             self._unreported.pop(kind, None)
         except OSError as error:
-            # Work does not depend on who watches it.
+            # A failed report must not stop the daemon's work.
             if kind not in self._unreported:
-                _log.warning("daemon=%s recon=%s/%s.recon error=%s: not reported", self.name, directory, kind, error)
+                _log.warning(
+                    "daemon=%s recon=%s/%s.recon error=%s: cannot write the report", self.name, directory, kind, error
+                )
             self._unreported[kind] = entries_of
 
 
 def pause_s(interval_s: float, elapsed_s: float, failed_in_a_row: int, jitter: float) -> float:
-    """Seconds from the end of a pass to the start of the next. failed_in_a_row: passes that failed wholly, this one
-    included; each doubles the interval, up to BACK_OFF_MAX_S (or the interval, if that is longer). jitter: about 1."""
+    """Returns the seconds from the end of a pass to the start of the next.
+
+    failed_in_a_row: The number of consecutive passes that failed entirely, including this one. Each doubles the
+    interval, up to BACK_OFF_MAX_S or the configured interval, whichever is longer.
+    jitter: A factor close to 1.
+    """
     if failed_in_a_row:
         longest = max(interval_s, BACK_OFF_MAX_S)
         interval_s = min(longest, max(interval_s, 1.0) * 2.0 ** min(failed_in_a_row, 16))
@@ -426,7 +458,7 @@ def pause_s(interval_s: float, elapsed_s: float, failed_in_a_row: int, jitter: f
 
 
 class _Tally:
-    """What a pass has done so far."""
+    """The counts of the current pass."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -448,7 +480,7 @@ class _Tally:
 
     @property
     def has_failed_wholly(self) -> bool:
-        """There were jobs, and every one of them did nothing but fail."""
+        """Whether there were jobs and all of them reported only failures."""
         return 0 < self.job_count == self._failed_jobs
 
     def is_progress_due(self) -> bool:
@@ -468,21 +500,24 @@ class _Tally:
         )
 
 
-def _some_of(found: Iterator[J], monotonic: Callable[[], float]) -> tuple[list[J], Exception | None]:
-    """(the next jobs, what ended the search or None): at most DRAWN_AT_ONCE, and what comes within DRAWN_FOR_S. In a
-    native thread. An error does not lose the jobs that were found before it."""
-    some: list[J] = []
+def _next_batch(found: Iterator[J], monotonic: Callable[[], float]) -> tuple[list[J], Exception | None]:
+    """Returns the next jobs, and the exception that ended discovery or None. Runs in a native thread.
+
+    A batch ends after DISCOVERY_BATCH jobs or DISCOVERY_BATCH_S. Jobs that were found before an error are still
+    returned.
+    """
+    batch: list[J] = []
     until = monotonic() + DRAWN_FOR_S
     try:
-        while len(some) < DRAWN_AT_ONCE and monotonic() <= until:
-            some.append(next(found))
-    except Exception as end:  # Carried to _draw(), whatever it is.
-        return some, end
-    return some, None
+        while len(batch) < DRAWN_AT_ONCE and monotonic() <= until:
+            batch.append(next(found))
+    except Exception as end:  # _discover() handles every exception.
+        return batch, end
+    return batch, None
 
 
-def _joined(task: green.Task) -> None:
-    """Wait for a worker; one that stop() has killed is done as well."""
+def _join(task: green.Task) -> None:
+    """Waits for a worker to end or to be killed by stop()."""
     try:
         task.join()
     except green.GreenletExit:

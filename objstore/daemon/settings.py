@@ -1,7 +1,7 @@
-"""What every daemon can be told in its ini section, [object-updater] and its like; daemons add their own keys.
+"""The settings that every daemon accepts in its ini section, such as [object-updater]. Each daemon adds its own.
 
-Names are Swift's. A key of the section wins over the same key in [DEFAULT], as in every file of a Swift daemon (but
-not in PasteDeploy's sections, see config/inifile.py).
+The names are Swift's. As for Swift's daemons, a key in the section overrides the same key in [DEFAULT]. PasteDeploy's
+sections behave differently (config/inifile.py).
 """
 
 from __future__ import annotations
@@ -15,51 +15,54 @@ from objstore.config.settings import decimal, number, setting, text
 RECON_DIRECTORY = "/var/cache/swift"
 WORKERS_MAX = 1024
 WORKERS_DOC = (
-    "Processes that share the disks, at most one per disk, when the daemon runs by its own command; in `objstore up`, "
-    "where all daemons of a node share a process, it does it alone."
+    "Number of processes that share the drives, at most one per drive, when the daemon runs as its own command. "
+    "Under `objstore up`, all daemons of a node share one process."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """How fast a daemon may go. per_second: 0 is as fast as it can. of: which of a job's counts are meant
-    (pass_.Counts); "" counts jobs."""
+    """A daemon's rate limit.
+
+    per_second: The allowed rate. 0 means no limit.
+    of: The job counter that is limited (pass_.Counts). "" limits the number of jobs.
+    """
 
     per_second: float = 0.0
     of: str = ""
 
 
 LEISURELY = {"cpu_percent": "0.02"}
-"""OF_ONE_MACHINE of auditors, which never rest where there is much to read."""
+"""The value of OF_ONE_MACHINE for auditors, which would otherwise never pause on a node with much data."""
 
 
 @dataclass(frozen=True)
 class DaemonSettings(PrioritySettings):
-    """Base of the settings of a daemon. A subclass says other defaults by naming a field again."""
+    """The base class of a daemon's settings. A subclass changes a default by redeclaring the field."""
 
     interval: float = setting("300", decimal(0), "Seconds from the start of one pass to the start of the next.")
-    concurrency: int = setting("1", number(1, 1024), "How many jobs run at once, spread over the devices.")
+    concurrency: int = setting("1", number(1, 1024), "Number of concurrent jobs, spread over the drives.")
     cpu_percent: float = setting(
         "0",
         decimal(0),
-        "Percent of a core that it may use, on average over a quarter of an hour; 0: no limit. Not for --once.",
+        "Percent of a core that the daemon may use, averaged over 15 minutes. 0 means no limit. Ignored with --once.",
         advanced=True,
     )
-    recon_cache_path: str = setting(RECON_DIRECTORY, text, "Where passes leave what objstore-recon reports.")
+    recon_cache_path: str = setting(RECON_DIRECTORY, text, "Directory for the reports that objstore-recon shows.")
 
     @property
     def rate(self) -> Rate:
-        """Daemons with an …_per_second setting say so here."""
+        """The daemon's rate limit. Daemons with a `..._per_second` setting override this."""
         return Rate()
 
     @property
     def worker_count(self) -> int:
-        """Processes that share the disks, where the daemon runs by its own command; daemons that have a setting for it
-        say so here."""
+        """The number of processes that share the drives when the daemon runs as its own command. Daemons with a setting
+        for it override this."""
         return 1
 
     def concurrency_among(self, workers: int) -> int:
-        """How many jobs run at once in one of so many processes."""
+        """Returns the number of concurrent jobs in each of `workers` processes."""
         return self.concurrency
 
     @property
@@ -68,5 +71,6 @@ class DaemonSettings(PrioritySettings):
 
 
 def kind_of(daemon: str) -> str:
-    """object-updater → object: whose server, ini file and recon file it goes with."""
+    """Returns a daemon's server type, such as "object" for object-updater. It determines the ini file and the recon
+    file."""
     return daemon.partition("-")[0]

@@ -1,9 +1,10 @@
-"""Who does which piece of work that belongs to no disk: nodes share it without asking each other.
+"""Division of work that belongs to no drive among the nodes, without communication between them.
 
-Every node knows the same list of nodes, from the ring, and orders it anew for every piece of work by a hash of both
-(rendezvous hashing): the first does the piece at once, and so does who finds that all before him cannot be reached. If
-the first is reached but does not do it, the piece is overdue: after `TAKEOVER_S` the second does it too, after twice
-that the third. Doing a piece twice is harmless; a node that comes or goes changes the order only where it stands.
+Every node reads the same list of nodes from the ring, and orders it for each work item by a hash of the item and the
+node (rendezvous hashing). The first node handles the item at once, as does any node that cannot reach any of its
+predecessors. If the first node is reachable but does not handle the item, the second node takes over after TAKEOVER_S,
+and the third after twice that time. Handling an item twice is harmless. A node that joins or leaves does not change the
+relative order of the others.
 """
 
 from __future__ import annotations
@@ -18,15 +19,18 @@ from objstore.runtime.netinfo import local_addresses
 
 TAKEOVER_S = 300.0
 REMEMBERED_S = 10.0
-"""How long it is believed that a node can, or cannot, be reached."""
+"""The time for which a node's reachability is cached."""
 CONNECT_TIMEOUT_S = 1.0
 
 Address = tuple[str, int]
 
 
 def those_before(key: str, me: str, members: Collection[str]) -> list[str]:
-    """Who comes before `me` for a piece of work, the first one first. Nobody for who is not a member: he was started
-    beside the cluster on purpose, and does everything."""
+    """Returns the members that precede `me` for a work item, in order.
+
+    A node that is not a member has no predecessors. It was started outside the cluster on purpose, and does all the
+    work.
+    """
     if me not in members:
         return []
     order = sorted(set(members), key=lambda member: _weight(key, member), reverse=True)
@@ -34,8 +38,11 @@ def those_before(key: str, me: str, members: Collection[str]) -> list[str]:
 
 
 def belongs(container: str, entry: str, process: int, processes: int) -> bool:
-    """Swift's way, for operators who number their daemons by hand: whether entry is that of process (0 counts) out of
-    processes; processes 0: no split. See doc/formats/objects.md."""
+    """Returns whether an entry belongs to daemon number `process`, counted from 0, out of `processes`.
+
+    This is Swift's scheme, for operators who number their daemons. If `processes` is 0, the work is not split. See
+    doc/formats/objects.md.
+    """
     if not processes:
         return True
     digest = hashlib.md5(f"{container}/{entry}".encode("utf-8", "surrogateescape"), usedforsecurity=False).hexdigest()
@@ -43,7 +50,7 @@ def belongs(container: str, entry: str, process: int, processes: int) -> bool:
 
 
 def members_of(ring: Ring) -> list[str]:
-    """The servers of a ring, by their replication address."""
+    """Returns the replication addresses of a ring's servers."""
     return sorted({member(device.replication_ip, device.replication_port) for device in ring.devices if device})
 
 
@@ -52,18 +59,22 @@ def member(ip: str, port: int) -> str:
 
 
 def myself(members: Iterable[str], addresses: Collection[str], port: int) -> str:
-    """Which of the members is this node: one of its addresses, with its port, or the only one at its addresses; ""
-    when it cannot be told."""
+    """Returns the member that is this node, or "" if that cannot be determined.
+
+    That is the member with one of the node's addresses and its port, or else the only member at the node's addresses.
+    """
     here = [each for each in sorted(members) if each.rpartition(":")[0].strip("[]") in addresses]
     mine = [each for each in here if each.endswith(f":{port}")]
     return mine[0] if mine else here[0] if len(here) == 1 else ""
 
 
 class Shares:
-    """rank(key) of the server at `address`, over the nodes that a ring has at the moment of asking.
+    """The position of the server at `address` among the ring's current nodes, for each work item.
 
-    rank: how many nodes come before this one, 0 if none of those can be reached. can_reach(ip, port): by default
-    can_connect."""
+    rank() returns the number of nodes that precede this one, or 0 if none of them is reachable.
+
+    can_reach: Called as can_reach(ip, port). The default is can_connect().
+    """
 
     def __init__(
         self,
@@ -74,7 +85,7 @@ class Shares:
     ) -> None:
         ip, port = address
         self._ring = ring
-        # Nodes of one machine may have the same port, each on an address of its own.
+        # Nodes that share a host may use the same port, each on its own address.
         self._addresses = local_addresses(ip), local_addresses()
         self._port = port
         self._monotonic = monotonic
@@ -86,20 +97,21 @@ class Shares:
         own, others = self._addresses
         me = myself(members, own, self._port) or myself(members, others, self._port)
         before = those_before(key, me, members)
-        return len(before) if any(map(self._is_there, before)) else 0
+        return len(before) if any(map(self._is_reachable, before)) else 0
 
-    def _is_there(self, name: str) -> bool:
+    def _is_reachable(self, name: str) -> bool:
         now = self._monotonic()
-        at, is_there = self._seen.get(name, (float("-inf"), False))
+        at, is_reachable = self._seen.get(name, (float("-inf"), False))
         if now - at > REMEMBERED_S:
             ip, _, port = name.rpartition(":")
-            is_there = self._can_reach(ip.strip("[]"), int(port))
-            self._seen[name] = now, is_there
-        return is_there
+            is_reachable = self._can_reach(ip.strip("[]"), int(port))
+            self._seen[name] = now, is_reachable
+        return is_reachable
 
 
 def can_connect(ip: str, port: int, pool: ConnectionPool | None = None) -> bool:
-    """Whether a server listens there. pool: with a cluster identity, a server of another cluster does not count."""
+    """Returns whether a server listens at the address. If `pool` has a cluster identity, a server of another cluster
+    does not count."""
     try:
         (pool or ConnectionPool()).connect_new(ip, port, CONNECT_TIMEOUT_S).close()
     except PeerError:

@@ -1,10 +1,11 @@
-"""What a daemon's factory is given: its settings, and the node it works on.
+"""The context that a daemon's factory receives: the daemon's settings and its node.
 
     @reads(ObjectUpdaterSettings)
-    def factory(surroundings: Surroundings[ObjectUpdaterSettings]) -> ObjectUpdater: ...
+    def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater: ...
 
-A factory is an entry point of the group objstore.daemon (pyproject.toml); its name there is that of the ini section
-and of the command. Its settings class is a DaemonSettings. It opens nothing that a forked child could not share.
+A factory is an entry point of the group objstore.daemon (pyproject.toml). The entry point's name is also the name of
+the ini section and of the command. The settings class derives from DaemonSettings. A factory must not open anything
+that a forked child cannot share.
 """
 
 from __future__ import annotations
@@ -28,13 +29,20 @@ class PipelineOf(Protocol):
 
 @dataclass(frozen=True)
 class Surroundings(Generic[S]):
-    """name: of the daemon. cluster: swift.conf, and where the rings are. devices: the node's. address: ip and port of
-    the server whose ini file this is; rings name that server's devices by it (an ip of 0.0.0.0 is every one of this
-    machine). section(name): the keys of another section of that file, {} when there is none.
-    pipeline(path, filters): a proxy in this process for daemons that act as a client (http/internal.py): of an
-    internal-client.conf, or with "" of the daemon's own file if that has one, else the proxy alone; filters: what the
-    daemon cannot do without, put around it with their defaults, the outermost first, unless the file names them;
-    without: those that it must not have; raises ConfigError."""
+    """The dependencies of a daemon.
+
+    name: The daemon's name.
+    cluster: The content of swift.conf and the location of the rings.
+    devices: The node's drives.
+    address: The IP address and port of the server whose ini file configures the daemon. The rings identify that
+    server's drives by it. 0.0.0.0 stands for every address of this node.
+    section: Returns the keys of another section of that file, or {} if there is no such section.
+    pipeline: Builds an in-process proxy for daemons that act as clients (http/internal.py), or raises ConfigError.
+
+    The argument `path` of pipeline() names an internal-client.conf. If it is "", the pipeline of the daemon's own file
+    is used, or the bare proxy if that file has none. `filters` lists required filters, outermost first, which are added
+    with their defaults unless the file names them. `without` lists filters that the pipeline must not have.
+    """
 
     name: str
     settings: S

@@ -1,7 +1,7 @@
-"""What a daemon has done in all: counts that go on where the process before left them in daemons.recon.
+"""A daemon's cumulative counters, which continue from the values that earlier processes left in daemons.recon.
 
-Each write adds what has come since the last one to what the file says at that moment, so that the sum never falls, also
-while an old process ends beside its successor.
+Each write adds the counts since the previous write to the file's current values. The totals therefore never decrease,
+even while an old process and its successor run side by side.
 """
 
 from __future__ import annotations
@@ -15,20 +15,22 @@ JOBS = "jobs"
 
 
 class Totals:
-    """add() is called in the hub, onto() in the native thread that writes the file."""
+    """The counts that have not been written yet. The hub calls add(), and the thread that writes the file calls
+    onto()."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._new: Counter[str] = Counter()
 
     def add(self, counts: Counts) -> None:
-        """Of a job that has ended."""
+        """Adds the counters of a finished job."""
         with self._lock:
             self._new[JOBS] += 1
             self._new.update(counts)
 
     def onto(self, entry: object) -> dict[str, int]:
-        """The totals that follow those of the daemon's entry, which may be missing or anything."""
+        """Returns the new totals for the daemon's entry, which may be missing or malformed, and resets the pending
+        counts."""
         with self._lock:
             new, self._new = self._new, Counter()
         known = entry.get("totals") if isinstance(entry, dict) else None

@@ -1,8 +1,8 @@
-"""A daemon in several processes: which disks are whose, and one report of them all.
+"""Division of a node's drives among the processes of one daemon, and the merging of their reports.
 
-Each process takes every n-th of the disks that are there when its pass begins, in the order of their names. They do not
-talk: when a disk comes or goes, shares shift at different moments, and for a pass two processes may do the same or none
-may do a disk, which is harmless (daemon/pass_.py, rule 1) and over with the next pass.
+Each process takes every n-th of the drives that exist at the start of its pass, in name order. The processes do not
+communicate. When a drive is added or removed, their shares change at different times, so for one pass a drive may be
+handled twice or not at all. That is harmless (rule 1 in daemon/pass_.py), and the next pass corrects it.
 """
 
 from __future__ import annotations
@@ -14,35 +14,39 @@ from typing import Any
 from objstore.daemon.pass_ import Scope
 
 PER_DISK = {"object-replicator": "object_replication_per_disk"}
-"""Where recon tools look for the report of each disk's process."""
+"""The keys under which recon tools expect the report for each drive."""
 _OLDEST = ("_last", "_since", "start", "start_time", "_timestamp")
 _LONGEST = ("_time", "_sweep", "_completed", "_pass", "_age", "elapsed")
 
 
 @dataclass(frozen=True, slots=True)
 class WorkerShare:
-    """Process `index` (from 0) of `count`. names(): the devices that are there, read from disk."""
+    """The share of process `index`, counted from 0, out of `count`.
+
+    names: Lists the drives that currently exist.
+    """
 
     index: int
     count: int
     names: Callable[[], Collection[str]]
 
     def of(self, scope: Scope) -> Scope:
-        """What this process does of a scope. Blocks; raises OSError when the disks cannot be listed."""
+        """Returns this process's part of a scope. Blocks, and raises OSError if the drives cannot be listed."""
         mine = devices_of(scope, self.names())[self.index :: self.count]
         return replace(scope, devices=frozenset(mine), is_share=scope.devices is None)
 
 
 def devices_of(scope: Scope, names: Collection[str]) -> list[str]:
-    """The devices of a scope, in the order in which they are dealt out."""
+    """Returns the drives of a scope, in the order in which they are assigned to processes."""
     return sorted(name for name in names if scope.has_device(name))
 
 
 def combined(reports: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Recon entries of all processes of a daemon as those of one: moments are the oldest, durations the longest, other
-    numbers sums; what is not a number is that of the first that has it. Pure.
+    """Combines the recon entries of a daemon's processes into one. Pure.
 
-    A daemon is as late as its latest process: replication_last is that of the disk that was done longest ago.
+    Points in time take the oldest value, durations the longest, and other numbers the sum. Lists are concatenated, and
+    any other value comes from the first report that has it. A daemon thus appears as late as its slowest process:
+    replication_last is that of the drive that was replicated longest ago.
     """
     keys = {key: None for report in reports for key in report}
     return {key: _combined(key, [report[key] for report in reports if report.get(key) is not None]) for key in keys}
@@ -57,7 +61,7 @@ def _combined(key: str, values: list[Any]) -> Any:
         return [item for value in values for item in value]
     if not all(isinstance(value, int | float) for value in values):
         return values[0]
-    # start_time ends like replication_time: the moments are looked at first.
+    # Check points in time first, because start_time has the same suffix as the duration replication_time.
     if key.endswith(_OLDEST):
         return min(values)
     return max(values) if key.endswith(_LONGEST) else sum(values)
@@ -66,10 +70,11 @@ def _combined(key: str, values: list[Any]) -> Any:
 def merged_report(
     known: Mapping[str, Any], daemon: str, share: WorkerShare, devices: Collection[str], entries: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """What to put into a recon file that says `known`, when a process of a daemon has ended a pass over `devices`.
+    """Returns the entries for a recon file with the content `known`, after one process has finished a pass over
+    `devices`. Pure.
 
-    Every process' report is kept under a key of ours; the usual keys change only once every process has reported: of a
-    disk that was never done nobody shall believe that it was. Pure.
+    Each process's report is kept under a key of objstore's own. The standard keys change only after every process has
+    reported, so that a drive that was never handled does not appear to be done.
     """
     key = workers_key(daemon)
     kept = known.get(key)
@@ -91,7 +96,8 @@ def merged_report(
 
 
 def forgotten(daemon: str) -> dict[str, object]:
-    """What removes from a recon file what several processes of a daemon have left there, when one does it again."""
+    """Returns the entries that remove the per-process reports from a recon file, for a daemon that runs as one process
+    again."""
     keys = [workers_key(daemon), *([PER_DISK[daemon]] if daemon in PER_DISK else [])]
     return {key: {} for key in keys}
 

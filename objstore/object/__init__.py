@@ -1,1 +1,1 @@
-"""Layer 5: the object server."""
+"""The object server and the daemons that maintain objects."""

@@ -1,4 +1,4 @@
-"""The object server: a WSGI app made by PasteDeploy from [app:object-server]."""
+"""The object server, a WSGI application that PasteDeploy builds from [app:object-server]."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ from objstore.wire.times import SPREAD, TIMES
 
 @reads(ObjectServerSettings)
 def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> BackendApp:
-    """Raises ConfigError with every problem of the section and of swift.conf."""
+    """Builds the application. Raises ConfigError with every problem in the section and in swift.conf."""
     settings = settings_for(ObjectServerSettings, global_conf, local_conf)
     return build(settings, load_cluster(swift_dir_of(global_conf)))
 
@@ -68,7 +68,7 @@ def build(
     engine: Engine | None = None,
     delivery: Delivery | None = None,
 ) -> BackendApp:
-    """The app over given parts; tests pass their own clock, engine or delivery."""
+    """Builds the application from parsed settings. Tests pass their own clock, engine or delivery."""
     clock = clock or SystemClock()
     engine = engine or disk_engine(settings, cluster, clock)
     delivery = delivery or RowDelivery(
@@ -91,13 +91,13 @@ def build(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         ),
         placement=placement,
-        votes=_votes(settings, cluster, clock),
+        votes=_sync_states(settings, cluster, clock),
         logger=logging.getLogger("objstore.object"),
     )
-    # With threads of its own: while a disk is filled again, clients' reads do not stand in line behind its hashing.
+    # Replication has its own threads, so that client reads do not queue behind hashing while a drive is refilled.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))
     read = ReadHandler(context)
-    late, withdrawals = LateWrites(context), Withdrawals(context)
+    late, aborted = LateWrites(context), Withdrawals(context)
     places = PartitionPlaces(devices, GreenFs())
     app = BackendApp(
         "object",
@@ -106,14 +106,14 @@ def build(
             "REPLICATE": ReplicateHandler(
                 replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, withdrawals.of_copies(late.of_copies(_writes(replication)))),
+            "SSYNC": SsyncHandler(replication, places, aborted.of_copies(late.of_copies(_writes(replication)))),
         },
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
             TIMES: TimesHandler(context),
-            PROMISE: PromiseHandler(context, withdrawals),
-            SPREAD: SpreadHandler(context, places, _sender(settings), withdrawals),
+            PROMISE: PromiseHandler(context, aborted),
+            SPREAD: SpreadHandler(context, places, _sender(settings), aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
@@ -122,17 +122,17 @@ def build(
 
 
 def _sender(settings: ObjectServerSettings) -> InBandSender:
-    """For a client that waits: patience is that of an update of a container."""
-    patience_s = settings.container_update_timeout
-    return InBandSender(Caller(ConnectionPool(), settings.conn_timeout, patience_s), patience_s, patience_s)
+    """Returns an ssync client with the short timeout of a container update, because a client may be waiting for it."""
+    timeout_s = settings.container_update_timeout
+    return InBandSender(Caller(ConnectionPool(), settings.conn_timeout, timeout_s), timeout_s, timeout_s)
 
 
 def _calls(settings: ObjectServerSettings) -> ReplicateCalls:
     return ReplicateCalls(NodeClient("object-server", Timeouts(settings.conn_timeout, ANSWER_S)))
 
 
-def _votes(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Mapping[int, Votes]:
-    """By policy index."""
+def _sync_states(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Mapping[int, Votes]:
+    """Returns the sync state stores by policy index."""
     return {
         policy.index: Votes(
             settings.devices,

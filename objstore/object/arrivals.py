@@ -1,9 +1,9 @@
-"""Rows that are about to be handed in for delivery, so that who sends next can take them along.
+"""Tracks rows that are about to be submitted for delivery, so that the next request can include them.
 
-Whoever has received a request that will make a row announces it to the row's target before the slow part, the syncs of
-the object's file. Who is to send to that target waits a moment for those that are announced; when none is, not at all:
-a lone row goes at once, and a busy server sends many rows in one request. What is announced and does not come (the disk
-is full, or slow) delays others by no more than the patience.
+A handler announces its row's targets before the slow part of a write, which is syncing the object's file. A sender
+waits briefly for the rows announced for its target, and does not wait if there are none. A single row is thus sent at
+once, while a busy server sends many rows per request. An announced row that does not arrive, because its drive is full
+or slow, delays the others by at most the timeout.
 """
 
 from __future__ import annotations
@@ -18,40 +18,46 @@ Target = TypeVar("Target")
 
 
 class Arrivals(Generic[Target]):
-    """patience_s: how long to wait for what is announced. Used in the hub's thread alone."""
+    """The announced rows, by target. Only the hub's thread may use it.
+
+    patience_s: The longest wait for announced rows.
+    """
 
     def __init__(self, patience_s: float) -> None:
-        self._room = WaitingRoom(patience_s, grain_s=patience_s)
+        self._waiters = WaitingRoom(patience_s, grain_s=patience_s)
         self._announced: dict[Target, int] = {}
         self._waiting: dict[Target, Ticket] = {}
         self._quiet: list[Target] = []
 
     def announced(self, targets: Iterable[Target]) -> Announced[Target]:
-        """with arrivals.announced(targets): a row for each of them is handed in as soon as the block is left, in the
-        same turn of the hub, or will not come."""
+        """Returns a context manager that announces one row for each target.
+
+        The caller must submit the rows in the same iteration of the hub in which it leaves the block, or not at all.
+        """
         return Announced(self, targets)
 
     def wait(self, target: Target) -> None:
-        """Until nothing is announced for the target, or the patience is over. One green thread per target."""
+        """Waits until no row is announced for the target, or until the timeout. Only one green thread may wait for each
+        target."""
         if target not in self._announced:
             return
         ticket = self._waiting[target] = Ticket()
         try:
-            self._room.wait(ticket)
+            self._waiters.wait(ticket)
         finally:
             self._waiting.pop(target, None)
 
     def _announce(self, target: Target) -> None:
         self._announced[target] = self._announced.get(target, 0) + 1
 
-    def _came(self, target: Target) -> None:
+    def _arrived(self, target: Target) -> None:
         left = self._announced[target] - 1
         if left:
             self._announced[target] = left
             return
         del self._announced[target]
         if target in self._waiting:
-            # In the next turn of the hub: this row itself is still to be handed in, and that turn may announce more.
+            # Wake in the hub's next iteration, because this row has yet to be submitted and more may be announced.
             if not self._quiet:
                 call_after(0, self._wake_quiet)
             self._quiet.append(target)
@@ -61,7 +67,7 @@ class Arrivals(Generic[Target]):
         for target in quiet:
             ticket = self._waiting.get(target)
             if ticket is not None and target not in self._announced:
-                self._room.tell_now(ticket, True)
+                self._waiters.tell_now(ticket, True)
 
 
 class Announced(Generic[Target]):
@@ -77,4 +83,4 @@ class Announced(Generic[Target]):
 
     def __exit__(self, *_: object) -> None:
         for target in self._targets:
-            self._arrivals._came(target)
+            self._arrivals._arrived(target)

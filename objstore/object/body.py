@@ -1,15 +1,17 @@
-"""Response bodies of stored objects: how their bytes reach the client, and how they stay verified.
+"""The response bodies of stored objects, and their verification on the way to the client.
 
-    verified_bytes()   the whole of a small object, checked before the first byte goes out
-    VerifiedBody       the whole of a large one: sendfile, one block behind a native thread that reads and checks the
-                       same blocks; the last block goes out only when the checksum of all of them is right
-    SpanBody           a range: sendfile; of a small object all is checked before, of a large one nothing can be
+    verified_bytes()   a whole small object, verified before the first byte is sent
+    VerifiedBody       a whole large object, by sendfile, one block behind a native thread that reads and verifies
+                       the same blocks; the last block is sent only if the checksum of all blocks matches
+    SpanBody           one range, by sendfile; a small object is verified first, and a large one cannot be
     MultipartBody      several ranges with MIME framing
 
-Every read and every close runs in a thread of the drive. The hub calls sendfile only for blocks that such a thread has
-just brought into the page cache. A body that turns out wrong is quarantined, and the connection is cut short of
-Content-Length: never completed. Whoever makes a body owns it; close() closes the object. One that must be seen by a
-filter can be iterated instead.
+Every read and close runs in a thread of the drive. The hub calls sendfile only for blocks that such a thread has just
+loaded into the page cache. A corrupt object is quarantined, and the connection is closed before Content-Length is
+reached.
+
+The creator of a body owns it, and close() closes the object. If a filter has to see the bytes, the body can be iterated
+instead of transferred.
 """
 
 from __future__ import annotations
@@ -27,19 +29,19 @@ from objstore.runtime.green import spawn
 from objstore.storage.engine import StoredObject
 
 SMALL_BYTES = 1 << 20
-"""Objects up to this size are read and checked as a whole before anything is answered."""
+"""Objects up to this size are read and verified in full before the response starts."""
 TINY_BYTES = 1 << 16
-"""Objects up to this size are answered with what was read; from here on the file itself is sent."""
+"""Objects up to this size are sent from memory. Larger ones are sent from their file."""
 BLOCK_BYTES = 4 << 20
-"""Unit in which a large body is checked and sent."""
+"""The unit in which a large body is verified and sent."""
 READ_BYTES = 1 << 18
 
 Quarantine = Callable[[StoredObject, str], None]
-"""Sets an object aside; the text says why, for the log."""
+"""Quarantines an object. The string is the reason for the log."""
 
 
 class BodyChecker:
-    """The running checksum of a body against what its metadata says: CRC32C, or MD5 for objects without one."""
+    """A running checksum of a body, compared with its metadata. It uses CRC32C, or MD5 for objects without a CRC32C."""
 
     def __init__(self, stored: StoredObject, *, may_use_md5: bool) -> None:
         self._crc_expected = stored.crc32c
@@ -61,16 +63,16 @@ class BodyChecker:
 
     @property
     def problem(self) -> str | None:
-        """What is wrong once everything has been seen; None when it is right."""
+        """The mismatch after the whole body has been read, or None if the checksum matches."""
         if self._crc_expected is not None and self._crc != self._crc_expected:
-            return f"CRC32C of the body is {self._crc:08x}, its metadata says {self._crc_expected:08x}"
+            return f"CRC32C of the body is {self._crc:08x}, expected {self._crc_expected:08x}"
         if self._md5 is not None and self._md5.hexdigest() != self._etag:
-            return f"MD5 of the body is {self._md5.hexdigest()}, its metadata says {self._etag}"
+            return f"MD5 of the body is {self._md5.hexdigest()}, expected {self._etag}"
         return None
 
 
 def verified_bytes(stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine) -> bytes:
-    """The whole body. Raises Corrupt, after quarantine, when it is not what was written."""
+    """Returns the whole body. Quarantines the object and raises Corrupt if it does not match its metadata."""
     data = threads.read_short(stored.address.device, _read_whole, stored, stored.size, 0)
     checker.update(data)
     _require_whole(stored, checker, len(data), quarantine)
@@ -78,14 +80,16 @@ def verified_bytes(stored: StoredObject, checker: BodyChecker, threads: DeviceTh
 
 
 def check_whole(stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine) -> None:
-    """As verified_bytes, for a body that is sent from its file afterwards: nothing of it is kept, and small reads cost
-    a fraction of one large read."""
+    """Like verified_bytes(), for a body that is then sent from its file.
+
+    It keeps no data, and so can use small reads, which cost a fraction of one large read.
+    """
     count = threads.read_short(stored.address.device, _check, stored, checker, Span(0, stored.size), TINY_BYTES)
     _require_whole(stored, checker, count, quarantine)
 
 
 def _check(stored: StoredObject, checker: BodyChecker, span: Span, read_bytes: int) -> int:
-    """In a native thread: read a span through the checker. Returns the offset at which reading ended."""
+    """Reads a span through the checker, in a native thread. Returns the offset at which reading ended."""
     offset = span.start
     while offset < span.stop and (data := stored.body.pread(min(read_bytes, span.stop - offset), offset)):
         checker.update(data)
@@ -103,7 +107,7 @@ def _require_whole(stored: StoredObject, checker: BodyChecker, count: int, quara
 def send_checked(
     sink: Sink, stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine
 ) -> None:
-    """The whole of an object up to SMALL_BYTES: checked, then sent. Raises Corrupt before any of it is."""
+    """Verifies and sends a whole object of up to SMALL_BYTES. Raises Corrupt before it sends anything."""
     if stored.size <= TINY_BYTES or stored.body.fd is None:
         sink.send(verified_bytes(stored, checker, threads, quarantine))
         return
@@ -117,7 +121,7 @@ def close(stored: StoredObject, threads: DeviceThreads) -> None:
 
 
 class VerifiedBody:
-    """The whole of a large object."""
+    """The body of a whole large object."""
 
     def __init__(
         self, stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine
@@ -143,14 +147,17 @@ class VerifiedBody:
         close(self._stored, self._threads)
 
     def _checked_blocks(self) -> Iterator[tuple[int, int]]:
-        """(offset, count) of each block once it has been read and added to the checksum; the last one only when all
-        of it is right. While the caller sends one, the next is read."""
+        """Yields the offset and length of each block after it has been read and added to the checksum.
+
+        The last block is yielded only if the checksum matches. The next block is read while the caller sends the
+        current one.
+        """
         offsets = range(0, self._stored.size, BLOCK_BYTES)
         self._read_ahead(0)
         for offset in offsets:
             count = min(BLOCK_BYTES, self._stored.size - offset)
             if offset + count == self._stored.size:
-                self._require_right()
+                self._require_match()
                 yield offset, count
                 return
             ahead = spawn(self._read_ahead, offset + count)
@@ -165,7 +172,7 @@ class VerifiedBody:
         block = Span(offset, min(offset + BLOCK_BYTES, self._stored.size))
         self._threads.read(self._stored.address.device, _check, self._stored, self._checker, block, READ_BYTES)
 
-    def _require_right(self) -> None:
+    def _require_match(self) -> None:
         problem = self._checker.problem
         if problem is not None:
             self._quarantine(self._stored, problem)
@@ -173,7 +180,7 @@ class VerifiedBody:
 
 
 class SpanBody:
-    """One range of an object, as it is."""
+    """The body for one range of an object, without verification."""
 
     def __init__(self, stored: StoredObject, span: Span, threads: DeviceThreads) -> None:
         self._stored = stored
@@ -215,7 +222,7 @@ class MultipartBody:
 
 
 class CacheDroppingBody:
-    """Another body, after which the object's pages may leave the page cache."""
+    """A wrapper that drops the object from the page cache when the body is closed."""
 
     def __init__(
         self, body: VerifiedBody | SpanBody | MultipartBody, stored: StoredObject, threads: DeviceThreads
@@ -243,7 +250,7 @@ class CacheDroppingBody:
 
 
 def _send_span(sink: Sink, stored: StoredObject, span: Span, threads: DeviceThreads) -> None:
-    """An object up to SMALL_BYTES has just been read by check_whole(), and so is in the page cache."""
+    """Sends a span. An object of up to SMALL_BYTES is already cached, because check_whole() has just read it."""
     fd = stored.body.fd
     if fd is None:
         for piece in _pieces(stored, span, threads):
@@ -252,12 +259,12 @@ def _send_span(sink: Sink, stored: StoredObject, span: Span, threads: DeviceThre
     for offset in range(span.start, span.stop, BLOCK_BYTES):
         count = min(BLOCK_BYTES, span.stop - offset)
         if stored.size > SMALL_BYTES:
-            threads.read_short(stored.address.device, _bring_into_cache, fd, offset, count)
+            threads.read_short(stored.address.device, _load_into_cache, fd, offset, count)
         sink.sendfile(fd, offset, count)
 
 
-def _bring_into_cache(fd: int, offset: int, count: int) -> None:
-    """sendfile to /dev/null waits for the pages, and copies nothing."""
+def _load_into_cache(fd: int, offset: int, count: int) -> None:
+    """Loads a range into the page cache. sendfile to /dev/null waits for the pages without copying them."""
     null = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
     try:
         end = offset + count

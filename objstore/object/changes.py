@@ -1,10 +1,13 @@
-"""Changes that are open: from before a name is given until its container row is safe, on each device.
+"""Tracks each drive's open changes: writes from just before their commit until their container update is safe.
 
-A mark on the device says since when there may have been any (storage/unreported.py), for the updater to find should
-this process be killed. It costs a PUT nothing as a rule: the mark is written to, not synced, by the first change after
-a pause, and every SETTLE_S it is moved on to the oldest change that is still open, or says that none is. A change that
-fails half-way (the disk says EIO, a row can be neither sent nor kept) may have given a name whose row nobody will
-ever send: a little later the mark is left to the updater as it stands, and another one made.
+An intent marker on the drive records since when changes may have been open (storage/unreported.py). If this process is
+killed, the object updater uses the marker to find the missing updates. A PUT usually does not touch the marker. The
+first change after a pause writes it, without a sync. Every ADVANCE_S it is advanced to the oldest open change, or
+cleared if there is none.
+
+A change can fail halfway, for example on EIO or if its update can be neither sent nor stored. It may then have
+committed an object whose update will never be sent. Shortly afterwards the marker is left to the updater as it is, and
+a new one is created.
 """
 
 from __future__ import annotations
@@ -22,21 +25,27 @@ from objstore.runtime.green import Future, call_after, spawn
 from objstore.storage.engine import ChangeMark, Engine
 
 LOOK_EVERY_NS = 10_000_000_000
-"""How long a mark may be gone (a disk was replaced) before that is noticed."""
+"""The interval at which the marker's existence is checked. It disappears when a drive is replaced."""
 LEAVE_AFTER_S = 5.0
-"""How long a failed change waits for others that fail, which go with it."""
+"""The delay before a marker with a failed change is left to the updater, so that further failures share it."""
 SETTLE_S = 1.0
-"""How far the mark may lag behind: so much more is looked into after a kill, and waits before it leaves a handoff."""
+"""The time by which the marker may lag. After a kill, the updater inspects this much more, and writes this recent stay
+on a handoff."""
 _NS_PER_TICK = 10_000
-_NOTHING_GIVEN = (Promised, LostPromise)
-"""What ends a change before any name is given."""
+_NOTHING_COMMITTED = (Promised, LostPromise)
+"""The errors that end a change before anything is committed."""
 
 
 @dataclass(slots=True)
 class _Device:
-    """said_ns: since when the mark says that changes may be open; 0: that none is. saying: set while the mark is being
-    written. began: of each open change, when; oldest first. failed_ns: since when one is open for good; 0: none is.
-    looked_ns: when the mark was last seen to be in place."""
+    """The state of one drive's intent marker.
+
+    said_ns: The time since which changes may be open according to the marker, or 0 if the marker is clear.
+    looked_ns: The time at which the marker's existence was last checked.
+    saying: Set while the marker is being written.
+    began: The start time of each open change, oldest first.
+    failed_ns: The start time of the oldest failed change, or 0.
+    """
 
     mark: ChangeMark
     said_ns: int
@@ -48,18 +57,18 @@ class _Device:
     is_settling: bool = False
 
     def oldest_ns(self) -> int:
-        """0: none is open."""
+        """Returns the start time of the oldest open or failed change, or 0 if there is none."""
         oldest = next(iter(self.began.values()), 0)
         return min(oldest, self.failed_ns) if oldest and self.failed_ns else oldest or self.failed_ns
 
 
 class Change:
-    """with changes.change(device) as change: …; change.begin(); give a name; send its row or keep it."""
+    """A context manager around one write. Inside it, call begin(), commit the write, and send or store its update."""
 
     __slots__ = ("_changes", "_device", "_state")
 
     def __init__(self, changes: OpenChanges | None, device: str) -> None:
-        """changes: None for one that nobody is to be told of."""
+        """Creates a change. `changes` is None for a write that needs no container update."""
         self._changes = changes
         self._device = device
         self._state: _Device | None = None
@@ -68,19 +77,24 @@ class Change:
         return self
 
     def begin(self) -> None:
-        """The change is open until the block is left. Raises DeviceUnavailable, InsufficientStorage, OSError: nothing
-        was begun."""
+        """Opens the change until the block is left.
+
+        Raises DeviceUnavailable, InsufficientStorage or OSError, in which case the change is not open.
+        """
         if self._changes is not None:
             self._state = self._changes.began(self, self._device)
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         if self._changes is not None and self._state is not None:
-            has_failed = kind is not None and not issubclass(kind, _NOTHING_GIVEN)
+            has_failed = kind is not None and not issubclass(kind, _NOTHING_COMMITTED)
             self._changes.ended(self, self._device, self._state, has_failed=has_failed)
 
 
 class OpenChanges:
-    """Of one process; used in the hub's thread. later: calls a function some seconds later."""
+    """The open changes of one process. Only the hub's thread may use it.
+
+    later: Calls a function after a delay in seconds.
+    """
 
     def __init__(
         self,
@@ -96,52 +110,55 @@ class OpenChanges:
         self._devices: dict[str, _Device] = {}
 
     def change(self, device: str) -> Change:
-        """A change that is not open yet."""
+        """Returns a change that is not open yet."""
         return Change(self, device)
 
     def began(self, change: Change, device: str) -> _Device:
-        """What ended() needs. For Change.begin(), and raises what that raises."""
+        """Implements OpenChange.begin(), and returns the state that ended() needs."""
         began_ns = self._now_ns()
         state = self._device(device, began_ns)
-        # Before anything is waited for: whoever settles meanwhile knows of it, or is waited for.
+        # Register before any wait. A concurrent update of the marker then either sees this change or is awaited below.
         state.began[change] = began_ns
         try:
             while state.saying is not None:
                 state.saying.wait()
             if not state.said_ns:
-                self._say(device, state, state.oldest_ns())
+                self._write_marker(device, state, state.oldest_ns())
         except BaseException:
             del state.began[change]
             raise
         if not state.is_settling:
-            self._settle_later(device, state)
+            self._advance_later(device, state)
         return state
 
     def ended(self, change: Change, device: str, state: _Device, *, has_failed: bool) -> None:
-        """has_failed: the mark says already that this one is open, and goes on to say so."""
+        """Closes a change. If it has failed, the marker continues to cover it."""
         began_ns = state.began.pop(change)
         if has_failed:
             if not state.failed_ns:
                 self._leave_later(device, state)
             state.failed_ns = min(began_ns, state.failed_ns or began_ns)
 
-    def _settle_later(self, device: str, state: _Device) -> None:
+    def _advance_later(self, device: str, state: _Device) -> None:
         state.is_settling = True
-        self._later(SETTLE_S, lambda: spawn(self._settle, device, state))
+        self._later(SETTLE_S, lambda: spawn(self._advance, device, state))
 
-    def _settle(self, device: str, state: _Device) -> None:
-        """Have the mark say what is open now."""
+    def _advance(self, device: str, state: _Device) -> None:
+        """Advances the marker to the oldest change that is open now."""
         with suppress(OSError, DomainError):
-            # A mark that cannot be written says too much, which harms nobody.
+            # A marker that cannot be written covers too much, which is harmless.
             oldest_ns = state.oldest_ns()
             if oldest_ns != state.said_ns:
-                self._say(device, state, oldest_ns)
+                self._write_marker(device, state, oldest_ns)
         state.is_settling = False
         if state.said_ns:
-            self._settle_later(device, state)
+            self._advance_later(device, state)
 
-    def _say(self, device: str, state: _Device, since_ns: int) -> None:
-        """since_ns: 0 for nothing open. One at a time: of two writes in native threads the wrong one could be last."""
+    def _write_marker(self, device: str, state: _Device, since_ns: int) -> None:
+        """Writes the marker, or clears it if `since_ns` is 0.
+
+        Writes are serialized, because two native threads could finish in the wrong order.
+        """
         while state.saying is not None:
             state.saying.wait()
         state.saying = Future()
@@ -156,7 +173,7 @@ class OpenChanges:
         self._later(LEAVE_AFTER_S, lambda: spawn(self._leave, device, state))
 
     def _leave(self, device: str, state: _Device) -> None:
-        """Leave what has failed to the updater; a disk that takes no mark is tried again."""
+        """Leaves the marker with the failed changes to the updater. Retries later if a new marker cannot be created."""
         try:
             self._renew(device, state)
         except (OSError, DomainError):
@@ -167,7 +184,7 @@ class OpenChanges:
         if state is None:
             mark = self._threads.run(device, self._engine.mark, device, now_ns)
             state = self._devices.setdefault(device, _Device(mark, now_ns, now_ns))
-            if state.mark is not mark:  # Somebody else was quicker.
+            if state.mark is not mark:  # Another green thread has created one first.
                 self._threads.release(device, partial(_retire, mark, now_ns))
         elif abs(now_ns - state.looked_ns) >= LOOK_EVERY_NS:
             state.looked_ns = now_ns
@@ -176,7 +193,8 @@ class OpenChanges:
         return state
 
     def _renew(self, device: str, state: _Device) -> None:
-        """What has failed stays in the mark that is left; what is open is in the new one before the other goes."""
+        """Replaces the marker. Failed changes stay in the old one, and the new one covers the open changes before the
+        old is released."""
         if state.is_renewing:
             return
         state.is_renewing = True
@@ -189,7 +207,7 @@ class OpenChanges:
             state.is_renewing = False
         old, state.mark, state.said_ns, state.failed_ns = state.mark, mark, since_ns, 0
         if not state.is_settling:
-            self._settle_later(device, state)
+            self._advance_later(device, state)
         self._threads.release(device, old.abandon)
 
     def _now_ns(self) -> int:
@@ -197,7 +215,7 @@ class OpenChanges:
 
 
 def _retire(mark: ChangeMark, now_ns: int) -> None:
-    """Close a mark under which nothing was changed."""
+    """Closes a marker that never covered a change."""
     try:
         mark.set(now_ns, True)
     finally:

@@ -1,4 +1,4 @@
-"""What every handler of the object server works with, and how a request names an object."""
+"""The dependencies that all handlers of the object server share, and the parsing of a request's object address."""
 
 from __future__ import annotations
 
@@ -48,27 +48,31 @@ class ObjectContext:
     logger: logging.Logger
 
     def policy_index(self, request: Request) -> int:
-        """Of X-Backend-Storage-Policy-Index; 0 when it is missing. Raises UnknownPolicy."""
+        """Returns the policy in X-Backend-Storage-Policy-Index, or 0 if the header is missing. Raises UnknownPolicy."""
         text = request.header(POLICY_INDEX)
         return 0 if text is None else self.policy_of(text)
 
     def policy_of(self, text: str) -> int:
-        """An index as text. Raises UnknownPolicy."""
+        """Parses a policy index. Raises UnknownPolicy."""
         policy = self.policies.by_index(text)
         if policy is None:
             raise UnknownPolicy(text)
         return policy.index
 
     def vote(self, address: ObjectAddress) -> dict[str, str]:
-        """The header of a copy that has none. Asked before the object is looked at: a copy that has caught up in
-        between must not vouch for what was read before."""
-        has_vote = self.threads.read_short(
+        """Returns the header that marks this replica as stale, or {} if it is in sync.
+
+        The caller must call it before reading the object. A replica that becomes in sync in between must not vouch for
+        the earlier read.
+        """
+        is_in_sync = self.threads.read_short(
             address.device, self.votes[address.policy_index].has, address.device, address.partition
         )
-        return {} if has_vote else NO_VOTE
+        return {} if is_in_sync else NO_VOTE
 
     def stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        """(vote(), the object with its body closed), by one call to the drive. Raises what Engine.open raises."""
+        """Returns vote() and the object with its body closed, in one call to the drive. Raises the errors of
+        Engine.open."""
         return self.threads.read_short(address.device, self._stat, address)
 
     def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
@@ -78,33 +82,43 @@ class ObjectContext:
         return vote, stored
 
     def primaries(self, address: ObjectAddress) -> dict[str, str]:
-        """The header that names them. Asked after a write: a new primary may have caught up while it was under way."""
+        """Returns the header that lists the object's primaries.
+
+        A write calls it after committing, because a new primary may have been backfilled while the write was in
+        progress.
+        """
         return self.placement.primaries(address.policy_index, address.hash_hex)
 
     def change(self, request: Request, device: str) -> Change:
-        """Around giving a name and reporting it. A replicator's copies were reported where they were written."""
+        """Returns the context manager that spans a commit and its container update.
+
+        Replicated writes need no intent marker, because the original write has already sent the update.
+        """
         return Change(None if is_replicated(request.header) else self.changes, device)
 
     def locate(self, request: Request) -> tuple[BackendPath, ObjectAddress]:
-        """The names of an object request and where the object lives. Raises BadRequest, UnknownPolicy."""
+        """Returns a request's parsed path and the object's address. Raises BadRequest or UnknownPolicy."""
         path = request.backend_path(5, 5)
         return path, self.address(path, self.policy_index(request))
 
     def address(self, path: BackendPath, policy_index: int) -> ObjectAddress:
-        """Of a path with all five names."""
+        """Returns the address for a path with all five segments."""
         digest = self.secrets.hash_path(*path.of_object)
         return ObjectAddress(path.device, path.partition, policy_index, path.name, digest)
 
     def locate_for_change(self, request: Request) -> tuple[BackendPath, ObjectAddress]:
-        """As locate; a partition that is no number would make a directory nobody walks."""
+        """Like locate(), but rejects a non-numeric partition, which would create a directory that no daemon visits."""
         path, address = self.locate(request)
         if not (address.partition.isascii() and address.partition.isdigit()):
             raise BadRequest(f"Invalid partition: {address.partition}")
         return path, address
 
     def kept_headers(self, request: Request, *, with_sysmeta: bool) -> dict[str, str]:
-        """The headers of a PUT or POST that are stored: metadata, allowed_headers, and X-Backend-Replication-Headers.
-        The proxy forwards everything a client sends, so nothing else may be."""
+        """Returns the headers of a PUT or POST that are stored with the object.
+
+        These are metadata, allowed_headers and the headers listed in X-Backend-Replication-Headers. The proxy forwards
+        all client headers, so no others may be stored.
+        """
         environ = request.environ
         prefixes = _METADATA if with_sysmeta else _USER_METADATA
         kept = {header_name(key): value for key, value in environ.items() if key.startswith(prefixes)}

@@ -1,12 +1,12 @@
-"""Getting container rows to their container servers, several at a time where a peer takes them.
+"""Delivers rows to container servers, in batches if the peer supports that.
 
-Rows bound for the same container on the same device of a peer travel one request at a time; those that come while it is
-under way, or that are announced and come within a moment (arrivals.py), go together in the next, as UPDATE, so a busy
-container costs the peer one request and one commit for many rows. A peer that does not know UPDATE gets single PUTs. A
-lone row goes at once.
+Only one request at a time is in flight to a given container replica. Rows that arrive meanwhile, and announced rows
+that arrive within a short time (object/arrivals.py), are sent together in the next request, as an UPDATE. A busy
+container thus costs the peer one request and one commit for many rows. A peer that does not support UPDATE receives
+individual requests. A single row is sent without delay.
 
-Every row has the same deadline from the moment it is handed in. A peer that let it pass is left alone until it answers
-again (peers/unresponsive.py): its rows are refused at once, for the caller to keep for the updater.
+Each row has the same timeout, counted from its submission. A peer that times out is skipped until it responds again
+(peers/unresponsive.py). Its rows fail immediately, and the caller stores them for the updater.
 """
 
 from __future__ import annotations
@@ -29,14 +29,17 @@ from objstore.runtime.green import spawn
 from objstore.wire.container_update import ContainerUpdate, update_request
 
 GATHER_S = 0.01
-"""How long a row waits at most for others that are about to come."""
+"""The longest time that a row waits for announced rows."""
 MAX_ROWS = 500
-"""Rows in one request."""
+"""The maximum number of rows in one request."""
 MAX_REPLY_BYTES = 65_536
 
 
 class ContainerReplica(NamedTuple):
-    """One replica of a container's database. path: /device/partition/account/container; the names may be a shard's."""
+    """One replica of a container's database.
+
+    path: /device/partition/account/container. The names may be those of a shard.
+    """
 
     host: str
     port: int
@@ -44,7 +47,7 @@ class ContainerReplica(NamedTuple):
 
 
 class PeerCall(Protocol):
-    """One exchange with a container server; its status. Raises PeerError."""
+    """A function that sends one request to a container server and returns the status. Raises PeerError."""
 
     def __call__(
         self,
@@ -58,7 +61,7 @@ class PeerCall(Protocol):
 
 
 class HttpPeers:
-    """PeerCall over pooled connections."""
+    """A PeerCall that uses pooled connections."""
 
     def __init__(self, connect_timeout_s: float) -> None:
         self._pool = ConnectionPool()
@@ -100,11 +103,11 @@ class _Waiting:
 
 
 _LEAD = object()
-"""The outcome that tells a waiter to send the next request itself."""
+"""The result that instructs a waiter to send the next request itself."""
 
 
 class RowDelivery:
-    """Delivers rows to peers. One per process; everything runs in green threads of the callers."""
+    """The row delivery of one process. All work runs in the callers' green threads."""
 
     def __init__(
         self,
@@ -118,19 +121,22 @@ class RowDelivery:
         self._call = call
         self._clock = clock
         self._timeout_s = timeout_s
-        self._room = WaitingRoom(timeout_s)
+        self._waiters = WaitingRoom(timeout_s)
         self._arrivals: Arrivals[ContainerReplica] = Arrivals(gather_s)
         self._unresponsive = unresponsive
         self._waiting: dict[ContainerReplica, list[_Waiting]] = {}
         self._refused_until: dict[tuple[str, int], float] = {}
-        self._takes_updates: set[tuple[str, int]] = set()
+        self._supports_update: set[tuple[str, int]] = set()
 
     def announced(self, targets: Iterable[ContainerReplica]) -> Announced[ContainerReplica]:
-        """with delivery.announced(targets): the row for these is made; deliver() it right after."""
+        """Returns a context manager that announces a row for these targets. Call deliver() right after the block."""
         return self._arrivals.announced(targets)
 
     def deliver(self, target: ContainerReplica, row: ContainerUpdate, *, alone: bool = False) -> bool:
-        """Whether the peer took the row, within the timeout. alone: never in an UPDATE (sharded containers)."""
+        """Sends a row, and returns whether the peer accepted it within the timeout.
+
+        alone: Whether the row must not be part of an UPDATE, as for sharded containers.
+        """
         now = self._clock.monotonic()
         address = (target.host, target.port)
         if self._unresponsive.is_unresponsive(address):
@@ -140,17 +146,17 @@ class RowDelivery:
             return self._send_alone(target, row, deadline)
         queue = self._waiting.get(target)
         if queue is not None:
-            return self._wait_in_line(target, queue, row, deadline)
+            return self._wait_in_queue(target, queue, row, deadline)
         queue = self._waiting[target] = []
         return self._lead(target, queue, row, deadline)
 
-    def _wait_in_line(
+    def _wait_in_queue(
         self, target: ContainerReplica, queue: list[_Waiting], row: ContainerUpdate, deadline: float
     ) -> bool:
         mine = _Waiting(row, deadline)
         queue.append(mine)
         try:
-            outcome = self._room.wait(mine.ticket)
+            outcome = self._waiters.wait(mine.ticket)
         except BaseException:
             if mine.ticket.outcome is _LEAD:
                 self._hand_over(target)
@@ -161,11 +167,11 @@ class RowDelivery:
             return self._lead(target, queue, row, deadline)
         if outcome is None and mine in queue:
             queue.remove(mine)
-        # None and not in line: on its way with somebody else's request; kept as well, which is harmless.
+        # If the row timed out inside another thread's request, the caller stores it too, which is harmless.
         return bool(outcome)
 
     def _lead(self, target: ContainerReplica, queue: list[_Waiting], row: ContainerUpdate, deadline: float) -> bool:
-        """Send this row and all that wait behind it, or are about to."""
+        """Sends this row together with the queued and the announced ones."""
         try:
             self._arrivals.wait(target)
         except BaseException:
@@ -178,15 +184,15 @@ class RowDelivery:
             accepted = self._send_rows(target, [row, *[each.row for each in others]], deadline)
         finally:
             for each, is_accepted in zip(others, accepted[1:], strict=True):
-                self._room.tell(each.ticket, is_accepted)
+                self._waiters.tell(each.ticket, is_accepted)
             self._hand_over(target)
         return accepted[0]
 
     def _hand_over(self, target: ContainerReplica) -> None:
-        """The next in line leads; without one the line is closed."""
+        """Makes the next waiter the sender, or removes the queue if it is empty."""
         queue = self._waiting[target]
         if queue:
-            self._room.tell(queue.pop(0).ticket, _LEAD)
+            self._waiters.tell(queue.pop(0).ticket, _LEAD)
         else:
             del self._waiting[target]
 
@@ -197,11 +203,11 @@ class RowDelivery:
         headers, body = update_request(rows)
         status = self._exchange(target, "UPDATE", target.path, headers, body, deadline)
         if status == HTTPStatus.ACCEPTED:
-            self._takes_updates.add(address)
+            self._supports_update.add(address)
             return [True] * len(rows)
         if status is None:
             return [False] * len(rows)
-        if status in UPDATE_NOT_UNDERSTOOD and address not in self._takes_updates:
+        if status in UPDATE_NOT_UNDERSTOOD and address not in self._supports_update:
             self._refused_until[address] = self._clock.monotonic() + RETRY_UPDATE_S
         tasks = [spawn(self._send_alone, target, row, deadline) for row in rows]
         return [bool(task.join()) for task in tasks]
@@ -213,19 +219,19 @@ class RowDelivery:
     def _exchange(
         self, target: ContainerReplica, method: str, path: str, headers: Mapping[str, str], body: bytes, deadline: float
     ) -> int | None:
-        """The status, or None when there was no answer in time."""
+        """Returns the status, or None if there was no response in time."""
         remaining = deadline - self._clock.monotonic()
         if remaining <= 0:
             return None
         try:
             return self._call(target, method, path, headers, body, remaining)
         except PeerTimedOut:
-            # A row that had waited long in line gave the peer little time: that says nothing about the peer.
+            # A row that was queued for long left the peer little time, so its timeout says nothing about the peer.
             if remaining >= self._timeout_s / 2:
                 self._unresponsive.note_timeout((target.host, target.port))
         except ConnectTimedOut:
             self._unresponsive.note_timeout((target.host, target.port))
         except PeerError:
-            # A refusal costs nothing, and who comes back has to hear of its rows at once.
+            # A refused connection costs no time, and a restarted server must receive its rows at once.
             pass
         return None

@@ -1,4 +1,4 @@
-"""What an in-band conversation sends of a partition here: its files, read in native threads of their device."""
+"""The source of an ssync session: the files of a local partition, read in the threads of their drive."""
 
 from __future__ import annotations
 
@@ -24,8 +24,11 @@ SLOWEST_READ_BYTES = 4096
 
 
 class Throttle:
-    """So many KiB a second of one conversation. Short reads keep a low bandwidth from silences that the other node
-    would take for the end. sleep: green."""
+    """A limit on the KiB per second of one session.
+
+    It shortens reads, so that a low limit does not cause pauses long enough for the peer to time out. `sleep` must be
+    green.
+    """
 
     def __init__(self, kb_s: int, clock: Clock, sleep: Callable[[float], object]) -> None:
         self._pace = Pace(kb_s << 10)
@@ -34,7 +37,7 @@ class Throttle:
         self._sleep = sleep
 
     def take(self, count: int) -> int:
-        """Wait for the turn to read up to `count` bytes; how many it may be."""
+        """Waits until reading is allowed, and returns how many of the `count` bytes may be read."""
         count = min(count, self._most)
         if (seconds := self._pace.wait_s(self._clock.monotonic())) > 0:
             self._sleep(seconds)
@@ -44,7 +47,10 @@ class Throttle:
 
 @dataclass(frozen=True, slots=True)
 class DeviceSource:
-    """An in_band.Source. throttle: None for as fast as it goes."""
+    """An SsyncSource for a local drive.
+
+    throttle: The bandwidth limit, or None.
+    """
 
     engine: Engine
     places: PartitionPlaces
@@ -54,14 +60,14 @@ class DeviceSource:
     subject: Subject
     throttle: Throttle | None = None
     _blocks: list[memoryview] = field(default_factory=list)
-    """One, once it was needed: fresh memory for each read costs more than the reading."""
+    """At most one buffer, allocated on first use. Fresh memory for each read would cost more than the read."""
 
     def open(self, hash_hex: str) -> OpenReplica | None:
         path = self.places.path(self.device, self.subject.policy_index, self.subject.partition)
         try:
             return self.threads.run(self.device, open_replica, self.places.fs, path, hash_hex, self.secrets)
         except DamagedObject as error:
-            self._set_aside(hash_hex, error.reason)
+            self._quarantine(hash_hex, error.reason)
             return None
 
     def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
@@ -80,9 +86,9 @@ class DeviceSource:
 
     def damaged(self, opened: OpenReplica) -> None:
         parts = opened.name.split("/", 3)[1:]
-        self._set_aside(self.secrets.hash_path(*parts), "its body is not what was written")
+        self._quarantine(self.secrets.hash_path(*parts), "the body does not match its metadata")
 
-    def _set_aside(self, hash_hex: str, reason: str) -> None:
+    def _quarantine(self, hash_hex: str, reason: str) -> None:
         address = ObjectAddress(self.device, self.subject.partition, self.subject.policy_index, "", hash_hex)
         place = self.threads.run(self.device, self.engine.quarantine, address)
         _log.error("device=%s hash=%s: quarantined as %s: %s", self.device, hash_hex, place, reason)

@@ -1,8 +1,9 @@
-"""X-Delete-At: checking it, and keeping the queue of objects to expire in step. See doc/formats/objects.md and
+"""Validation of X-Delete-At, and the updates of the expiry queue. See doc/formats/objects.md and
 doc/formats/servers.md.
 
-A new time is sent to the queue's containers like any row. The entry of an old time is removed by way of async_pending
-alone, and only by the replicas the proxy picked for that, so that one request does not enqueue the same removal thrice.
+The entry for a new expiry time is sent to the queue's container like any other row. The entry for an old time is
+removed only through async_pending, and only by the replicas that the proxy has chosen, so that one request does not
+queue the same removal three times.
 """
 
 from __future__ import annotations
@@ -24,8 +25,11 @@ if TYPE_CHECKING:
 
 
 def parse_delete_at(request: Request, timestamp: Timestamp) -> int | None:
-    """X-Delete-At in seconds, None when it is not set. Raises BadRequest when it is no number, or before the request
-    was made; a replicator may bring what has expired on its way."""
+    """Returns X-Delete-At in seconds, or None if it is not set.
+
+    Raises BadRequest if the value is not a number or is earlier than the request's timestamp. Replicated writes may be
+    in the past, because an object can expire in transit.
+    """
     text = request.header("x-delete-at")
     if not text:
         return None
@@ -52,8 +56,12 @@ class Expiries:
         old_s: int | None,
         footers: Mapping[str, str] = NO_FOOTERS,
     ) -> tuple[Report, ...]:
-        """Bring the queue from old_s to new_s (seconds, None: does not expire): what is to be sent for that, beside the
-        container's row. size: of the object, for statistics. footers: may name more servers of the queue."""
+        """Updates the queue from `old_s` to `new_s`, and returns the rows to send along with the container's row.
+
+        size: The object's size, for statistics.
+        new_s, old_s: Expiry times in seconds, or None for no expiry.
+        footers: The request's footers, which may name further servers of the queue.
+        """
         if new_s == old_s and new_s is None or is_replicated(request.header):
             return ()
         names, timestamp, queue = path.of_object, request.timestamp(), self._context.expiry

@@ -1,9 +1,8 @@
-"""Taking in the body of one upload: from the network to the engine, hashed on the way, without stopping the hub.
+"""Receives the body of one upload, hashes it and passes it to the engine, without blocking the hub.
 
-A body that is shorter than a block stays in memory until its metadata is known; then it is written and made durable
-in one go (short work, runtime/device_threads.py). A longer one is written block by block in a native thread of the
-device, while the next block is received into the other of two buffers. Those begin at a page, so that a disk can take
-them past the page cache, and are used again.
+A body shorter than one block stays in memory until its metadata is known. It is then written and made durable in one
+step, as short work (runtime/device_threads.py). A longer body is written block by block in a thread of the drive, while
+the next block is received into a second buffer. The buffers are page-aligned for direct I/O, and are reused.
 """
 
 from __future__ import annotations
@@ -32,25 +31,28 @@ T = TypeVar("T")
 
 class BodySource(Protocol):
     def read_some(self, size: int) -> bytes:
-        """At least one byte and at most size; b"" at the end."""
+        """Returns between 1 and `size` bytes, or b"" at the end."""
 
     def readinto(self, buffer: memoryview) -> int:
-        """At least one byte; 0 at the end."""
+        """Reads at least one byte and returns the count, or 0 at the end."""
 
 
 LARGE = 4
-"""How many times the usual size blocks have for uploads that fill two such: each block costs a change of threads, and
-time in which the disk has nothing to do."""
+"""The factor by which blocks are larger for uploads that fill at least two such blocks. Each block costs a thread
+switch, and time in which the drive is idle."""
 LARGE_AT_ONCE = 16
-"""Uploads of one process that have large blocks. More of them keep a disk busy with small ones, in less memory."""
+"""The number of concurrent uploads per process that get large blocks. With more uploads, small blocks keep a drive busy
+and need less memory."""
 KEPT_BYTES = 32 << 20
-"""Of buffers that nobody uses: those of four large uploads."""
+"""The limit on the memory of idle buffers. It is enough for four large uploads."""
 
 
 class Blocks:
-    """Buffers that begin at a page, kept for the next upload: fresh memory costs more than what is done with it.
+    """A pool of page-aligned buffers. Allocating fresh memory costs more than receiving into it and writing it.
 
-    large_at_once: uploads that may have large ones at the same time. kept_bytes: of buffers that nobody uses."""
+    large_at_once: The number of uploads that may use large buffers at the same time.
+    kept_bytes: The limit on the memory of idle buffers.
+    """
 
     def __init__(self, large_at_once: int = LARGE_AT_ONCE, kept_bytes: int = KEPT_BYTES) -> None:
         self._large_left = large_at_once
@@ -59,7 +61,7 @@ class Blocks:
 
     @contextmanager
     def pair(self, size_bytes: int, length: int | None) -> Iterator[tuple[memoryview, memoryview]]:
-        """Two for an upload of that length, None when it is not known: of size_bytes, or large ones."""
+        """Provides two buffers, of `size_bytes` or large ones, for an upload of the given length (None if unknown)."""
         is_large = self._large_left > 0 and length is not None and length >= 2 * LARGE * size_bytes
         if is_large:
             size_bytes *= LARGE
@@ -67,7 +69,7 @@ class Blocks:
         try:
             first, second = self._take(size_bytes), self._take(size_bytes)
             yield first, second
-            # Not those of an upload that failed: nobody knows who still looks at them.
+            # The buffers of a failed upload are not reused, because a thread may still be using them.
             self._give(first)
             self._give(second)
         finally:
@@ -87,10 +89,13 @@ class Blocks:
 
 
 def _pages(size_bytes: int) -> memoryview:
-    """Fresh memory that begins at a page, in huge pages where the kernel has them: receiving into them and handing them
-    to a disk costs a sixth less. Private memory, because shared memory has no huge pages by default."""
+    """Allocates page-aligned memory, in huge pages if the kernel has them.
+
+    Huge pages make receiving and writing a sixth cheaper. The mapping is private, because shared memory has no huge
+    pages by default.
+    """
     memory = mmap.mmap(-1, size_bytes, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
-    with suppress(OSError):  # EINVAL: a kernel built without them.
+    with suppress(OSError):  # EINVAL means that the kernel has no huge pages.
         memory.madvise(mmap.MADV_HUGEPAGE)
     return memoryview(memory)
 
@@ -99,9 +104,10 @@ BLOCKS = Blocks()
 
 
 class Intake:
-    """One upload. copy() once, then commit(); leaving the `with` before that leaves nothing behind.
+    """One upload. Call copy() once and then commit(). Leaving the `with` block before the commit discards the data.
 
-    length: bytes that will come, None when not known. counts_md5: False when the sender says the ETag.
+    length: The expected number of bytes, or None if it is unknown.
+    counts_md5: Whether to compute the MD5. It is False if the sender supplies the ETag.
     """
 
     def __init__(
@@ -141,11 +147,11 @@ class Intake:
 
     @property
     def md5(self) -> str | None:
-        """Hex digest of the body; None when it was not counted."""
+        """The hex digest of the body, or None if it was not computed."""
         return None if self._md5 is None else self._md5.hexdigest()
 
     def copy(self, source: BodySource) -> None:
-        """All of a body. Raises ClientDisconnected, ClientTooSlow, BodyTooLarge, InsufficientStorage."""
+        """Receives the whole body. Raises ClientDisconnected, ClientTooSlow, BodyTooLarge or InsufficientStorage."""
         self._deadline = self._clock.monotonic() + self._timeout_s
         if self._length is not None and self._length < self._block_bytes:
             self._keep(self._read_all(source, self._length))
@@ -157,16 +163,16 @@ class Intake:
                 else:
                     self._stream(source, block, spare)
         if self._length is not None and self._received < self._length:
-            raise ClientDisconnected(f"{self._received} bytes of {self._length} came")
+            raise ClientDisconnected(f"received {self._received} of {self._length} bytes")
 
     def _keep(self, whole: bytes) -> None:
-        """All of a body that is shorter than a block."""
+        """Keeps a body that is shorter than one block in memory."""
         self._whole = whole
         self._crc = crc32c(whole)
         self._hash(whole)
 
     def _read_all(self, source: BodySource, length: int) -> bytes:
-        """A body of that length, as a rule in the one piece that came with its head."""
+        """Reads a body of known length. It usually arrives in one piece, together with the headers."""
         pieces: list[bytes] = []
         while piece := source.read_some(length + 1 - self._received):
             self._count(len(piece))
@@ -183,8 +189,10 @@ class Intake:
     def commit(
         self, timestamp: Timestamp, headers: Mapping[str, str], next_part_power: int | None, order: Order
     ) -> None:
-        """Make what was copied the object, durably. Raises InsufficientStorage, Promised, LostPromise; after Promised
-        it may be tried again."""
+        """Durably stores the received body as the object.
+
+        Raises InsufficientStorage, Promised or LostPromise. After Promised, the call may be retried.
+        """
         device = self._address.device
         if self._writer is None:
             assert self._whole is not None, "nothing was copied"
@@ -202,7 +210,7 @@ class Intake:
             self._threads.release(self._address.device, partial(self._writer.__exit__, kind, error, trace))
 
     def _fill(self, source: BodySource, block: memoryview) -> int:
-        """Receive until the block is full or the body ends; how much of it is filled."""
+        """Receives until the block is full or the body ends, and returns the number of bytes received."""
         filled = 0
         while filled < len(block):
             count = source.readinto(block[filled:])
@@ -213,7 +221,7 @@ class Intake:
         return filled
 
     def _stream(self, source: BodySource, current: memoryview, spare: memoryview) -> None:
-        """current: full."""
+        """Writes the body block by block. `current` must already be full."""
         self._writer = self._run(self._engine.create, self._address, self._length).__enter__()
         count = len(current)
         while count:
@@ -261,8 +269,11 @@ class Intake:
         return self._threads.run(self._address.device, function, *args, **kwargs)
 
     def _run_to_its_end(self, device: str, function: Callable[..., None], *args: object) -> None:
-        """As _run, but whoever kills this green thread waits for the native one: it works on an open descriptor that
-        is closed, and its number given to another file, as soon as we leave."""
+        """Like _run(), but waits for the native thread even if this green thread is killed.
+
+        The native thread uses a descriptor that is closed, and may be reused for another file, as soon as the caller
+        leaves.
+        """
         job = self._threads.start(device, function, *args)
         try:
             job.join()
@@ -272,8 +283,8 @@ class Intake:
 
 
 def _wait_out(job: Job[None]) -> None:
-    """Until a job is over, whatever came of it."""
+    """Waits for a job to end, and ignores its result."""
     try:
         job.join()
-    except Exception:  # Whatever it was.
-        return  # The caller raises the error that came first.
+    except Exception:  # Any error of the job.
+        return  # The caller raises the earlier error.

@@ -1,11 +1,12 @@
-"""Writes whose request comes late: another copy has brought them here before, or something has replaced them.
+"""Handles write requests that arrive late, after replication has delivered the write or a newer write has replaced it.
 
-A proxy dates a write again when a majority refuses it (proxy/timestamps.py). But one that a majority has had, by
-whatever way, may have been read: dated again, it would come back after what has replaced it. So a server remembers what
-it was brought, and answers the late request for it as if it had done that itself.
+A proxy retries a write with a new timestamp if a majority refuses it (proxy/timestamps.py). But a write that a majority
+has had, by any route, may have been read. With a new timestamp it would reappear after the write that replaced it. A
+server therefore remembers the writes that it has received by replication, and responds to the late request as if it had
+executed it.
 
-A write that was replaced is listed by the row of what is there now. That one may not be acknowledged yet, and its row
-on no majority: so it is sent for the late write, too (proxy/listed.py).
+In the listing, a replaced write is represented by the row of the current version. That version may not be acknowledged
+yet, and its row may not be on a majority. The server therefore sends that row for the late write too (proxy/listed.py).
 """
 
 from __future__ import annotations
@@ -36,18 +37,21 @@ _REPLACED = frozenset({HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND})
 
 
 class LateWrites:
-    """Made before the workers are forked. It wraps the handlers of PUT, POST and DELETE."""
+    """A wrapper for the handlers of PUT, POST and DELETE. It must be created before the workers are forked."""
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
         self._notes = Notes()
 
     def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
-        """For what other copies bring; by method."""
+        """Wraps the handlers of replicated writes, by method."""
         return {method: self._remembering(handler) for method, handler in handlers.items()}
 
     def of_proxies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
-        """For what proxies send. A POST is sent once more when others lacked the object: that is late, too."""
+        """Wraps the handlers of writes from proxies, by method.
+
+        A proxy repeats a POST if other replicas lacked the object, and that repetition counts as late too.
+        """
         handlers = {**handlers, "POST": self._remembering(handlers["POST"])}
         return {method: self._recalling(handler) for method, handler in handlers.items()}
 
@@ -72,11 +76,11 @@ class LateWrites:
 
     def _late(self, request: Request, refusal: Response) -> Response:
         is_last = Order.of(request.header) is Order.LAST
-        was_brought = is_last and self._notes[self._key(request)]
-        if not (was_brought or (is_last and _is_deleted_later(request, refusal)) or is_true(request.header(AGAIN))):
+        was_replicated = is_last and self._notes[self._key(request)]
+        if not (was_replicated or (is_last and _is_deleted_later(request, refusal)) or is_true(request.header(AGAIN))):
             return refusal
         rows = {LISTED: refusal.headers[LISTED]} if LISTED in refusal.headers else self._report(request)
-        if not was_brought:
+        if not was_replicated:
             refusal.headers |= rows
             return refusal
         _, address = self._context.locate(request)
@@ -84,7 +88,7 @@ class LateWrites:
         return plain(_DONE[request.method], headers={**rows, **own})
 
     def _report(self, request: Request) -> MoreHeaders:
-        """Send the row of what is there, if that is the write or later."""
+        """Sends the row of the current version, if that version is this write or a newer one."""
         path, address = self._context.locate(request)
         _, stored = self._context.stat(address)
         if stored.timestamp is None or stored.timestamp < request.timestamp():
@@ -93,26 +97,28 @@ class LateWrites:
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=True)
 
     def _key(self, request: Request) -> int:
-        """With the ETag: two proxies may have given one date to different bodies."""
+        """Returns the key of a write's note. It includes the ETag, because two proxies may give different bodies the
+        same timestamp."""
         _, address = self._context.locate(request)
         etag = (request.header("etag") or "").strip('"') if request.method == "PUT" else ""
         return key(address, request.timestamp(), request.method, etag)
 
 
 def is_stored(request: Request, response: Response) -> bool:
-    """Whether a write with this answer is on the disk. A tombstone is stored where there was nothing, too."""
+    """Returns whether a write with this response is on disk. A DELETE stores a tombstone even if there was no
+    object."""
     is_own = response.headers.get(CHANGED) == request.timestamp().internal
     return is_success(response.status) or (is_own and response.status != HTTPStatus.CONFLICT)
 
 
 def _is_deleted_later(request: Request, refusal: Response) -> bool:
-    """Then a DELETE counts as done, though nothing was written."""
+    """Returns whether a DELETE has met a newer tombstone. It then counts as done, although nothing was written."""
     is_gone = request.method == "DELETE" and refusal.status == HTTPStatus.NOT_FOUND
     return is_gone and timestamp_in(refusal.headers, CHANGED) > request.timestamp()
 
 
 def _row(path: BackendPath, policy_index: int, stored: StoredObject | Absent) -> ContainerUpdate:
-    """As the write that came last has sent it."""
+    """Returns the row that the latest write has sent."""
     if isinstance(stored, Absent):
         assert stored.timestamp is not None
         return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)

@@ -1,6 +1,6 @@
-"""Notes: what the workers of one server remember of recent writes, in memory that they share.
+"""A table of notes about recent writes, in memory that the workers of one server share.
 
-A note need not outlast a request: it is forgotten when another takes its place in the table, and with the server.
+A note has to last only as long as a request. It is lost when another note takes its slot, and when the server ends.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _BYTES = 8
 
 
 class Notes:
-    """A number for each key(); 0 where there is none. Made before the workers are forked."""
+    """A mapping from key() to a number, with 0 for missing keys. It must be created before the workers are forked."""
 
     def __init__(self) -> None:
         self._keys = memoryview(mmap.mmap(-1, _SLOTS * _BYTES)).cast("Q")
@@ -31,6 +31,6 @@ class Notes:
 
 
 def key(address: ObjectAddress, stamp: Timestamp, *what: str | int) -> int:
-    """Of a note about the write with this date."""
+    """Returns the key of a note about the write with this timestamp."""
     text = ascii((address.device, address.policy_index, address.hash_hex, stamp.internal, what))
     return int.from_bytes(hashlib.blake2b(text.encode(), digest_size=_BYTES).digest())

@@ -1,7 +1,6 @@
-"""What an object server asks of the rings beside swift.conf: whether an object belongs into the partition that it is
-brought to, and who else has a copy.
+"""The object server's use of the rings: whether an object belongs in a partition, and where its other replicas are.
 
-A server needs no ring to serve; where there is none, only the hash of the name is checked, by whoever made it.
+A server can run without a ring. It then accepts an object in any partition.
 """
 
 from __future__ import annotations
@@ -17,27 +16,29 @@ from objstore.wire.times import naming
 
 
 class Placement:
-    """Of all policies."""
+    """The rings of all policies."""
 
     def __init__(self, swift_dir: Path, policies: Policies) -> None:
         self._rings = {policy.index: ReloadingRing(swift_dir / f"{policy.ring_name}.ring.gz") for policy in policies}
 
     def read(self) -> None:
-        """Before the fork: workers share the rings, and each of them knows when one is replaced."""
+        """Loads the rings. Call it before the fork, so that workers share them and each notices when one is
+        replaced."""
         for ring in self._rings.values():
             ring.find()
 
     def primaries(self, policy_index: int, hash_hex: str) -> dict[str, str]:
-        """The header that names those of an object; none without a ring."""
+        """Returns the header that lists an object's primaries, or {} without a ring."""
         named = self._rings[policy_index].named_primaries(bytes.fromhex(hash_hex))
         return naming(named) if named else {}
 
     def established_primary(self, policy_index: int, partition: int, device_id: int) -> Node | None:
-        """See ReloadingRing."""
+        """See ReloadingRing.established_primary()."""
         return self._rings[policy_index].established_primary(partition, device_id)
 
     def fits(self, policy_index: int, partition: str, hash_hex: str) -> bool:
-        """False when the ring puts this hash elsewhere. While the partition power is being raised both places count."""
+        """Returns False if the ring puts the hash in another partition. During a partition power increase, both
+        partitions are valid."""
         ring = self._rings[policy_index].find()
         if ring is None:
             return True
@@ -46,7 +47,7 @@ class Placement:
         return partition in {str(partition_of(digest, HASH_BITS - power)) for power in powers}
 
     def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[Node]:
-        """Devices of the policy's ring; those that it does not have are left out."""
+        """Returns the drives with these IDs in the policy's ring. Unknown IDs are omitted."""
         ring = self._rings[policy_index].find()
         found = [] if ring is None else [ring.devices[each] for each in device_ids if each < len(ring.devices)]
         return [Node(device) for device in found if device is not None]

@@ -1,4 +1,4 @@
-"""[app:object-server]: Swift's option names, and its defaults but where a doc says why not."""
+"""The settings of [app:object-server]. Names are Swift's, as are the defaults unless noted."""
 
 from __future__ import annotations
 
@@ -19,65 +19,72 @@ _yes_no_unset = Kind(
 
 @dataclass(frozen=True)
 class ObjectServerSettings(Settings):
-    """How one object server keeps and serves objects. Times in seconds."""
+    """The settings of an object server. Times are in seconds."""
 
-    devices: str = setting("/srv/node", text, "Where the disks are mounted: one directory per device.")
-    mount_check: bool = setting("yes", boolean, "Refuse a device that is not a mount point.")
+    devices: str = setting("/srv/node", text, "Directory that holds one mount point for each drive.")
+    mount_check: bool = setting("yes", boolean, "Refuse a drive that is not a mount point.")
     recon_cache_path: str = setting(
-        "/var/cache/swift", text, "Where the replicator remembers which drives this node has."
+        "/var/cache/swift", text, "Directory in which the replicator records this node's drives."
     )
     fallocate_reserve: Reserve = setting(
         "1%",
         _reserve,
-        "Free space that uploads must leave: bytes, or percent of the disk. Deletes still work below it.",
+        "Free space that uploads must leave, in bytes or as a percentage of the drive. Deletes still work below it.",
     )
     container_update_timeout: float = setting(
         "0.5",
         decimal(0),
-        "How long a PUT waits for its container row before the row is left to the updater (Swift: 1).",
+        "Time that a PUT waits for its container update before it leaves the update to the updater (Swift: 1).",
     )
-    conn_timeout: float = setting("0.5", decimal(0), "How long to wait for a connection to a container server.")
+    conn_timeout: float = setting("0.5", decimal(0), "Timeout for connecting to a container server.")
     allowed_headers: tuple[str, ...] = setting(
         "Content-Disposition, Content-Encoding, X-Delete-At, X-Object-Manifest, X-Static-Large-Object, "
         "Cache-Control, Content-Language, Expires, X-Robots-Tag",
         _header_names,
-        "Headers that are kept with an object, beside its metadata.",
+        "Headers that are stored with an object in addition to its metadata.",
     )
     reclaim_age: float = setting(
-        "604800", decimal(0), "How long a tombstone is kept. The same on every node, or deletes come undone."
+        "604800",
+        decimal(0),
+        "Time for which a tombstone is kept. It must be the same on every node, or deleted objects can reappear.",
     )
     replication_server: bool | None = setting(
-        "", _yes_no_unset, "yes: serve only replication. no: serve all but replication. Empty: serve both."
+        "", _yes_no_unset, "If yes, serve only replication. If no, serve everything else. If empty, serve both."
     )
     replication_concurrency: int = setting(
-        "4", number(1), "Conversations of in-band replication (SSYNC) that one worker serves at once."
+        "4", number(1), "Number of SSYNC sessions that one worker serves concurrently."
     )
     replication_concurrency_per_device: int = setting(
-        "1", number(1), "How many of them may write to one device at once, whatever worker they are with."
+        "1", number(1), "Number of SSYNC sessions that may write to one drive concurrently, across all workers."
     )
     replication_lock_timeout: float = setting(
-        "15", decimal(0), "How long such a conversation waits for its device and its partition."
+        "15", decimal(0), "Time that an SSYNC session waits for the locks of its drive and its partition."
     )
     replication_failure_threshold: int = setting(
-        "100", number(1), "In-band replication: failures after which a conversation is ended early …", advanced=True
+        "100",
+        number(1),
+        "Number of failures after which an SSYNC session is aborted, if replication_failure_ratio is also exceeded.",
+        advanced=True,
     )
     replication_failure_ratio: float = setting(
-        "1.0", decimal(0), "… if there are at least so many of them for each success.", advanced=True
+        "1.0", decimal(0), "Failures per success that an SSYNC session must exceed to be aborted.", advanced=True
     )
     etag_validate_pct: float = setting(
-        "100", decimal(0, 100), "Percent of whole reads whose MD5 is checked, for objects without a checksum of ours."
+        "100", decimal(0, 100), "Percentage of full reads whose MD5 is verified, for objects that have no CRC32C."
     )
-    max_upload_time: float = setting("86400", decimal(1), "How long one upload may take.", advanced=True)
-    mb_per_sync: int = setting("512", number(1), "Flush an upload to disk every so many MiB.", advanced=True)
+    max_upload_time: float = setting("86400", decimal(1), "Maximum duration of one upload.", advanced=True)
+    mb_per_sync: int = setting(
+        "512", number(1), "Number of MiB after which an upload is flushed to disk.", advanced=True
+    )
     disable_fallocate: bool = setting("no", boolean, "Do not reserve space for an upload at its start.", advanced=True)
     network_chunk_size: int = setting(
         "1048576",
         number(4096, 1 << 24),
-        "Bytes of an upload that go to disk in one write; four times as many of large uploads, while they are few.",
+        "Bytes of an upload per write to disk. Large uploads use four times as many, as long as few run at once.",
         advanced=True,
     )
     disk_chunk_size: int = setting(
-        "262144", number(4096, 1 << 24), "Bytes read from disk at a time where a filter must see them.", advanced=True
+        "262144", number(4096, 1 << 24), "Bytes per read from disk, if a filter has to see the body.", advanced=True
     )
     keep_cache_size: int = setting(
         "5242880", number(0), "Larger objects may leave the page cache once they are read.", advanced=True
@@ -88,12 +95,15 @@ class ObjectServerSettings(Settings):
     threads_per_disk: int = setting(
         "4",
         number(1, 64),
-        "Native threads for one device's slow work, so that it stops nobody else; as many again for replication.",
+        "Native threads per drive for slow work, so that it does not block other requests. Replication has as many.",
         advanced=True,
     )
     expiring_objects_account_name: str = setting(
-        "expiring_objects", text, "Account of the queue of objects to expire, without its dot.", advanced=True
+        "expiring_objects", text, "Account of the expiry queue, without the leading dot.", advanced=True
     )
     expiring_objects_container_divisor: int = setting(
-        "86400", number(1), "Seconds of expiry per container of that queue. The same everywhere.", advanced=True
+        "86400",
+        number(1),
+        "Seconds covered by each container of the expiry queue. It must be the same on every node.",
+        advanced=True,
     )

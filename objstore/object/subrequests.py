@@ -1,7 +1,7 @@
-"""The requests inside an SSYNC conversation (wire/ssync.py), as the handlers of the ordinary verbs take them.
+"""Converts the subrequests of an SSYNC session (wire/ssync.py) into requests for the ordinary handlers.
 
-Whatever stands there was sent by a peer and may be wrong or hostile: no server is called because of it, and a PUT must
-say the MD5 of its body, which is checked before the file gets its name.
+Subrequests come from a peer, and may be wrong or malicious. They can never make this server call another one. A PUT
+must carry the ETag of its body, and the body is verified before the object is committed.
 """
 
 from __future__ import annotations
@@ -24,8 +24,9 @@ T = TypeVar("T")
 DISCARD_BYTES = 1 << 18
 
 _ETAG = re.compile(r"\"?[0-9a-fA-F]{32}\"?")
-_ORDERS = ("x-backend-", "x-container-", "x-account-", "x-delete-at-", "x-if-", "if-")
-"""Beginnings of headers that tell a server what to do, whom to call among it. No object is stored with them."""
+_CONTROL_PREFIXES = ("x-backend-", "x-container-", "x-account-", "x-delete-at-", "x-if-", "if-")
+"""The prefixes of headers that instruct a server, for example to call another one. They are never stored with an
+object."""
 _NOT_METADATA = frozenset(
     {"content-length", "content-type", "content-type-timestamp", "etag", "x-timestamp", NO_COMMIT}
 )
@@ -64,7 +65,7 @@ class DetachableBody:
 
 
 class LimitedBody:
-    """The next `length` bytes of another body, as a body of their own."""
+    """A view of the next `length` bytes of another body."""
 
     def __init__(self, source: DetachableBody, length: int) -> None:
         self._source = source
@@ -75,12 +76,12 @@ class LimitedBody:
             return 0
         count = self._source.readinto(buffer[: self.left])
         if not count:
-            raise ClientDisconnected(f"the conversation ends {self.left} bytes before the end of a body")
+            raise ClientDisconnected(f"the session ended {self.left} bytes before the end of a body")
         self.left -= count
         return count
 
     def discard(self) -> None:
-        """Pass over what nobody read."""
+        """Skips the unread rest of the body."""
         buffer = memoryview(bytearray(min(self.left, DISCARD_BYTES)))
         while self.left:
             self.readinto(buffer)
@@ -101,19 +102,19 @@ class LimitedBody:
         raise AssertionError("objects have no lines")
 
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
-        raise BadRequest("footers have no place in a conversation")
+        raise BadRequest("SSYNC does not support footers")
 
     def begin_next_sequence(self, headers: list[tuple[str, str]]) -> None:
-        raise BadRequest("footers have no place in a conversation")
+        raise BadRequest("SSYNC does not support footers")
 
 
 def request_of(sub: Subrequest, device: str, partition: str, policy_index: int, body: LimitedBody) -> Request:
-    """As the handlers of the ordinary verbs take it. Raises BadRequest."""
+    """Returns the request for an ordinary handler. Raises BadRequest."""
     if sub.method == "PUT" and not _ETAG.fullmatch(sub.headers.get("etag", "")):
         raise BadRequest("the ETag of the body is missing")
-    metadata = [name for name in sub.headers if name not in _NOT_METADATA and not name.startswith(_ORDERS)]
+    metadata = [name for name in sub.headers if name not in _NOT_METADATA and not name.startswith(_CONTROL_PREFIXES)]
     if any(" " in name for name in metadata):
-        raise BadRequest("a header name with a space")
+        raise BadRequest("a header name contains a space")
     environ: dict[str, object] = {
         environ_key(name): sub.headers[name]
         for name in (*metadata, "x-timestamp", "content-type", "content-type-timestamp", "etag")

@@ -1,6 +1,7 @@
-"""Surveys: which of many partitions are alike on all their primaries, by one question to each (wire/summaries.py).
+"""Digest exchange, which finds the partitions that match on all primaries with one request per peer
+(wire/summaries.py).
 
-What a survey does not find alike, for whatever reason, is compared by itself.
+Any partition that is not found to match, for whatever reason, is then compared individually.
 """
 
 from __future__ import annotations
@@ -16,11 +17,12 @@ from objstore.storage.partitions import PartitionPlaces
 from objstore.wire.summaries import Summary
 
 PATIENCE_S = 2.0
-"""Then no further partition is summarised: one that is not in memory may take longer than who asks waits."""
+"""The time after which no further partition is summarised. Uncached partitions could otherwise exceed the caller's
+timeout."""
 
 
 class Alike(NamedTuple):
-    """The stamps of the copies of such a partition."""
+    """The change tokens of a partition whose replicas all match."""
 
     own: bytes
     others: Sequence[tuple[Node, bytes]]
@@ -29,7 +31,10 @@ class Alike(NamedTuple):
 def summarise(
     engine: Engine, places: PartitionPlaces, clock: Clock, device: str, policy_index: int, partitions: Sequence[int]
 ) -> dict[int, Summary]:
-    """Of the first so many; up to one that cannot be read. Blocks: for a native thread."""
+    """Returns the summaries of the leading partitions, up to the time budget or the first unreadable one.
+
+    Blocks, so it must run in a native thread.
+    """
     found = {}
     until_s = clock.monotonic() + PATIENCE_S
     try:
@@ -39,7 +44,7 @@ def summarise(
             if clock.monotonic() > until_s:
                 break
     except (DomainError, OSError):
-        pass  # Whoever asks about that one alone hears why.
+        pass  # The individual comparison of that partition reports the error.
     return found
 
 
@@ -48,16 +53,20 @@ def survey(
     peers: Mapping[int, Sequence[Node]],
     ask: Callable[[Node, Sequence[int]], Mapping[int, Summary]],
 ) -> dict[int, Alike]:
-    """own, peers: by partition. ask: for as many summaries as a node gives."""
+    """Returns the partitions whose digests match on all peers.
+
+    own, peers: The local summaries and the other primaries, by partition.
+    ask: Requests summaries from a peer, which may return only some of them.
+    """
     shared: dict[int, tuple[Node, list[int]]] = {}
     for partition in own:
         for node in peers[partition]:
             shared.setdefault(node.id, (node, []))[1].append(partition)
-    said = {number: ask(node, partitions) for number, (node, partitions) in shared.items()}
-    alike = {}
+    received = {number: ask(node, partitions) for number, (node, partitions) in shared.items()}
+    matching = {}
     for partition, summary in own.items():
-        others = [(node, said[node.id].get(partition)) for node in peers[partition]]
+        others = [(node, received[node.id].get(partition)) for node in peers[partition]]
         stamps = [(node, other.stamp) for node, other in others if other and other.digest == summary.digest]
         if len(stamps) == len(others):
-            alike[partition] = Alike(summary.stamp, stamps)
-    return alike
+            matching[partition] = Alike(summary.stamp, stamps)
+    return matching

@@ -1,8 +1,8 @@
-"""Sending rows to container servers: after a PUT, POST or DELETE is durable here, before it is answered.
+"""Sends container updates after a PUT, POST or DELETE is durable on this server, and before the response.
 
-A request names the container replicas that this server is to send the row to (wire/update_targets.py). If any of them
-does not take it in time, the row is kept in async_pending, durably, and the updater daemon carries it to all of them.
-So no acknowledged change is ever missing from a listing for good. See doc/formats/objects.md.
+The request names the container replicas that this server must update (wire/update_targets.py). If any of them does not
+accept the row in time, the row is stored durably in async_pending, and the object updater later sends it to all
+replicas. An acknowledged change is therefore never permanently missing from a listing. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -30,15 +30,19 @@ from objstore.wire.update_targets import SHARDING_STATE, Target
 
 class Delivery(Protocol):
     def announced(self, targets: Iterable[ContainerReplica]) -> AbstractContextManager[None]:
-        """While a row for these is made; it is handed in right after."""
+        """Returns a context manager that announces a row for these targets. The row must be delivered right after the
+        block."""
 
     def deliver(self, target: ContainerReplica, row: ContainerUpdate, *, alone: bool = False) -> bool:
-        """Whether the peer took the row in time."""
+        """Sends a row, and returns whether the peer accepted it in time."""
 
 
 class Replicas(NamedTuple):
-    """Where a row must go. is_broken: the request named replicas in a way that makes no sense; the updater knows the
-    real ones. container_path: account/container of a shard, None for the container itself."""
+    """The destinations of a row.
+
+    is_broken: Whether the request's list of targets was invalid. The updater then finds the real ones in the ring.
+    container_path: The account/container of a shard, or None for the container itself.
+    """
 
     targets: tuple[ContainerReplica, ...]
     is_broken: bool = False
@@ -47,12 +51,13 @@ class Replicas(NamedTuple):
 
     @property
     def goes_alone(self) -> bool:
-        """A sharded container's rows: UPDATE has no redirects."""
+        """Whether the row needs its own request. Rows of sharded containers do, because UPDATE does not support
+        redirects."""
         return self.container_path is not None or (self.db_state or "") not in UNSHARDED
 
 
 class Report(NamedTuple):
-    """A row, and who must have it."""
+    """A row and its destinations."""
 
     row: ContainerUpdate
     replicas: Replicas
@@ -61,12 +66,12 @@ class Report(NamedTuple):
 NOBODY = Replicas(())
 NO_FOOTERS: Mapping[str, str] = MappingProxyType({})
 MoreHeaders = Mapping[str, str]
-"""What an answer says beside how the write went."""
+"""The headers that a response carries in addition to the result of the write."""
 NO_MORE_HEADERS: MoreHeaders = NO_FOOTERS
 
 
 class ContainerUpdates:
-    """Sends rows, and keeps those that could not be sent."""
+    """Sends container updates, and stores those that cannot be sent."""
 
     def __init__(self, delivery: Delivery, engine: Engine, threads: DeviceThreads, secrets: HashSecrets) -> None:
         self._delivery = delivery
@@ -75,40 +80,48 @@ class ContainerUpdates:
         self._secrets = secrets
 
     def announced(self, replicas: Replicas) -> AbstractContextManager[None]:
-        """with updates.announced(replicas): make the change; then send() its row at once. Rows that
-        are made at the same time travel together."""
+        """Returns a context manager to hold during the commit, so that concurrent rows can be sent in one request.
+
+        The caller must call send() immediately after the block.
+        """
         return self._delivery.announced(() if replicas.goes_alone else replicas.targets)
 
     def send(self, device: str, policy_index: int, reports: Sequence[Report], *, is_again: bool = False) -> MoreHeaders:
-        """Return once every replica has its row or the updater will see to it; all are sent at the same time. The last
-        one is the container's, of which the answer tells: the headers for that. is_again: they shall say it in any
-        case. Raises InsufficientStorage when a row can be neither sent nor kept."""
+        """Sends all rows concurrently. Returns when each has been accepted by its targets or stored for the updater.
+
+        The last row must be the container's. The result holds the response headers that report which targets accepted
+        it. They are omitted if all did, unless `is_again` is set.
+
+        Raises InsufficientStorage if a row can be neither sent nor stored.
+        """
         if len(reports) == 1 and len(reports[0].replicas.targets) == 1:
             return self._send_one(device, policy_index, reports[0], is_again)
-        ways = [(at, target) for at, report in enumerate(reports) for target in report.replicas.targets]
-        others = [spawn(self._deliver, reports[at], target) for at, target in ways[1:]]
-        was_taken = [self._deliver(reports[at], target) for at, target in ways[:1]]
-        was_taken += [bool(task.join()) for task in others]
-        unacknowledged = {at for (at, _), is_taken in zip(ways, was_taken, strict=True) if not is_taken}
+        sends = [(at, target) for at, report in enumerate(reports) for target in report.replicas.targets]
+        others = [spawn(self._deliver, reports[at], target) for at, target in sends[1:]]
+        was_accepted = [self._deliver(reports[at], target) for at, target in sends[:1]]
+        was_accepted += [bool(task.join()) for task in others]
+        unacknowledged = {at for (at, _), is_accepted in zip(sends, was_accepted, strict=True) if not is_accepted}
         for at, (row, replicas) in enumerate(reports):
             if at in unacknowledged or replicas.is_broken:
                 self.keep(device, policy_index, row, replicas)
-        taken = [is_taken for (at, _), is_taken in zip(ways, was_taken, strict=True) if at == len(reports) - 1]
-        return update_targets.listed(taken) if taken and (is_again or not all(taken)) else NO_MORE_HEADERS
+        accepted = [
+            is_accepted for (at, _), is_accepted in zip(sends, was_accepted, strict=True) if at == len(reports) - 1
+        ]
+        return update_targets.listed(accepted) if accepted and (is_again or not all(accepted)) else NO_MORE_HEADERS
 
     def _send_one(self, device: str, policy_index: int, report: Report, is_again: bool) -> MoreHeaders:
-        """As a rule there is one row, for one replica."""
+        """Handles the common case of one row for one replica."""
         row, replicas = report
-        is_taken = self._deliver(report, replicas.targets[0])
-        if not is_taken or replicas.is_broken:
+        is_accepted = self._deliver(report, replicas.targets[0])
+        if not is_accepted or replicas.is_broken:
             self.keep(device, policy_index, row, replicas)
-        return update_targets.listed([is_taken]) if is_again or not is_taken else NO_MORE_HEADERS
+        return update_targets.listed([is_accepted]) if is_again or not is_accepted else NO_MORE_HEADERS
 
     def _deliver(self, report: Report, target: ContainerReplica) -> bool:
         return self._delivery.deliver(target, report.row, alone=report.replicas.goes_alone)
 
     def keep(self, device: str, policy_index: int, row: ContainerUpdate, replicas: Replicas = NOBODY) -> None:
-        """Leave a row to the updater. Raises InsufficientStorage."""
+        """Stores a row for the updater. Raises InsufficientStorage."""
         update = DeferredUpdate(
             row.op, row.account, row.container, row.obj, row.headers(), replicas.db_state, replicas.container_path
         )
@@ -117,27 +130,27 @@ class ContainerUpdates:
 
 
 def cause_of(request: Request) -> Cause:
-    """Of the rows that this request makes."""
+    """Returns the transaction ID and referer for the rows of this request."""
     referer = f"{request.method} http://{request.header('host') or ''}{quoted(text_of(request.path))}"
     return Cause(request.header("x-trans-id") or "-", referer)
 
 
 def container_replicas(request: Request, path: BackendPath, footers: Mapping[str, str] = NO_FOOTERS) -> Replicas:
-    """Those that the request names, and the footers; no targets when there are none."""
+    """Returns the container replicas that the request's headers and footers name. There may be none."""
     shard = update_targets.shard_path(request.header)
     found = _located(update_targets.CONTAINER, request, shard or f"{path.account}/{path.container}", footers)
     return Replicas(*found, request.header(SHARDING_STATE), shard)
 
 
 def queue_replicas(request: Request, account: str, container: str, footers: Mapping[str, str] = NO_FOOTERS) -> Replicas:
-    """As container_replicas(), of the container of the queue of objects that expire."""
+    """Like container_replicas(), for a container of the expiry queue."""
     return Replicas(*_located(update_targets.QUEUE, request, f"{account}/{container}", footers))
 
 
 def _located(
     kind: str, request: Request, database: str, footers: Mapping[str, str]
 ) -> tuple[tuple[ContainerReplica, ...], bool]:
-    """The replicas named, and whether some of them make no sense. database: account/container."""
+    """Returns the named replicas, and whether any of the headers was invalid. `database` is account/container."""
     sources: list[tuple[str, Header]] = [(kind, request.header)]
     if footers:
         sources.append((update_targets.FOOTERS[kind], footers.get))
@@ -153,7 +166,8 @@ def _located(
 
 @lru_cache(maxsize=1024)
 def _of_database(targets: tuple[Target, ...], database: str) -> tuple[ContainerReplica, ...]:
-    """The requests of one container name the same again and again."""
+    """Converts targets to replicas. The result is cached, because the requests of one container name the same
+    targets."""
     return tuple(
         [
             ContainerReplica(target.host, target.port, f"/{target.device}/{target.partition}/{database}")

@@ -1,7 +1,7 @@
-"""Green threads that wait for a verdict which another one brings.
+"""A queue of green threads that each wait for a result from another green thread, with a common timeout.
 
-A Future with a deadline costs two timers a wait. Here all verdicts of one turn of the hub share one, and one sweep
-finds everybody whose time is over: all wait equally long, so the first to come is the first to go.
+A Future with a deadline costs two timers per wait. Here, all results of one iteration of the hub share one timer, and
+one sweep finds all expired waiters. All waiters have the same timeout, so they expire in arrival order.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from objstore.runtime import green
 from objstore.runtime.green import monotonic
 
 SWEEP_S = 0.05
-"""Deadlines are kept to this grain, where nothing else is asked for."""
+"""The default granularity of deadlines."""
 _log = logging.getLogger("objstore.object")
 
 
 class Ticket:
-    """outcome: None until somebody brought it."""
+    """One wait. `outcome` is None until a result is set."""
 
     __slots__ = ("outcome", "until", "waiter")
 
@@ -29,7 +29,11 @@ class Ticket:
 
 
 class WaitingRoom:
-    """timeout_s: how long everybody waits at most. grain_s: how exactly that is kept."""
+    """The waiting green threads.
+
+    timeout_s: The longest wait.
+    grain_s: The granularity of that timeout.
+    """
 
     def __init__(self, timeout_s: float, *, grain_s: float = SWEEP_S) -> None:
         self._timeout_s = timeout_s
@@ -39,7 +43,7 @@ class WaitingRoom:
         self._is_sweeping = False
 
     def wait(self, ticket: Ticket) -> Any:
-        """The outcome; None when the time is over."""
+        """Waits for the ticket's result and returns it, or None on timeout."""
         ticket.until = monotonic() + self._timeout_s
         ticket.waiter = green.current()
         self._waiting[ticket] = None
@@ -53,14 +57,14 @@ class WaitingRoom:
         return ticket.outcome
 
     def tell(self, ticket: Ticket, outcome: Any) -> None:
-        """Bring an outcome, not None; who waits goes on in the next turn of the hub."""
+        """Sets a result, which must not be None. The waiter resumes in the next iteration of the hub."""
         ticket.outcome = outcome
         if not self._finished:
             green.call_after(0, self._wake_finished)
         self._finished.append(ticket)
 
     def tell_now(self, ticket: Ticket, outcome: Any) -> None:
-        """As tell(), from a callback of the hub: who waits goes on at once."""
+        """Like tell(), but resumes the waiter immediately. It must be called from a callback of the hub."""
         ticket.outcome = outcome
         _wake(ticket)
 
@@ -89,11 +93,11 @@ class WaitingRoom:
 def _wake(ticket: Ticket) -> None:
     waiter, ticket.waiter = ticket.waiter, None
     if waiter is None:
-        return  # Gone meanwhile: its time was over, or it was killed.
+        return  # The waiter has timed out or was killed.
     try:
         waiter.switch()
     except (KeyboardInterrupt, SystemExit):
         raise
     except BaseException as error:
-        # A spawned waiter that ends with an error raises it here, in its parent. Its Task has it for whoever joins.
+        # A spawned waiter that ends with an error raises it here, in its parent. Its Task still reports it on join().
         _log.debug("a task ended with %r", error)

@@ -1,9 +1,11 @@
-"""Withdrawals: a write that its proxy wants to date again goes no further under its first date (wire/promise.py).
+"""Aborts a write that its proxy wants to retry with a new timestamp, so that it spreads no further (wire/promise.py).
 
-What one primary has stored, a read may bring to others, and then answer with it. So a server notes what it is brought,
-and to whom it gives what it has. Once a write is withdrawn it says so, and for a while neither takes nor gives it.
+A read repair may push a write from one primary to others, and then return it to a client. A server therefore notes
+which writes it has received by replication, and to which drives it has pushed its own. When a write is aborted, the
+server reports these notes, and for a while neither accepts nor pushes that write.
 
-Both sides make their own note before they look for the other's: of two workers at once one finds it.
+The abort and the push each write their own note before they check the other's. If two workers race, at least one of
+them sees the conflict.
 """
 
 from __future__ import annotations
@@ -26,62 +28,62 @@ from objstore.storage.replica import OpenReplica
 from objstore.wire.promise import Passage
 
 WITHDRAWN_S = 5.0
-"""How long the write may take to come with its new date."""
-_LOOK_S = 0.02
-_WITHDRAWN, _BROUGHT, _GIVEN = "withdrawn until", "times brought", "given to"
+"""The time allowed for the write to arrive with its new timestamp."""
+_POLL_S = 0.02
+_ABORTED, _RECEIVED, _PUSHED = "aborted until", "times received", "pushed to"
 
 
 class Withdrawals:
-    """Made before the workers are forked."""
+    """The server's aborted writes. It must be created before the workers are forked."""
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
         self._notes = Notes()
 
     def withdraw(self, address: ObjectAddress, stamp: Timestamp, devices: Iterable[int]) -> Passage:
-        """devices: those of which it is to be said whether they were given the write."""
+        """Aborts a write. Returns whether it was received by replication, and to which of `devices` it was pushed."""
         notes = self._notes
-        notes[key(address, stamp, _WITHDRAWN)] = self._context.clock.monotonic() + WITHDRAWN_S
-        given = frozenset(device for device in devices if notes[key(address, stamp, _GIVEN, device)])
-        return Passage(notes[key(address, stamp, _BROUGHT)] > 0, given)
+        notes[key(address, stamp, _ABORTED)] = self._context.clock.monotonic() + WITHDRAWN_S
+        pushed = frozenset(device for device in devices if notes[key(address, stamp, _PUSHED, device)])
+        return Passage(notes[key(address, stamp, _RECEIVED)] > 0, pushed)
 
     def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
-        """For what other copies bring; by method. These raise Promised for what is withdrawn."""
-        return {method: self._taking(handler) for method, handler in handlers.items()}
+        """Wraps the handlers of replicated writes, by method, so that they raise Promised for an aborted write."""
+        return {method: self._accepting(handler) for method, handler in handlers.items()}
 
     def giving(self, source: Source, address: ObjectAddress, device: int) -> Source:
-        """The source, for a conversation with that device about this object."""
-        return _Giving(self, source, address, device)
+        """Wraps the source of a session that pushes this object to the given drive."""
+        return _AbortAwareSource(self, source, address, device)
 
     def may_give(self, address: ObjectAddress, opened: OpenReplica, device: int) -> bool:
-        stamps = [stamp for stamp in (opened.times.data, opened.times.meta) if stamp is not None]
-        for stamp in stamps:
-            self._notes[key(address, stamp, _GIVEN, device)] = 1
-        return not any(self._is_withdrawn(address, stamp) for stamp in stamps)
+        timestamps = [timestamp for timestamp in (opened.times.data, opened.times.meta) if timestamp is not None]
+        for timestamp in timestamps:
+            self._notes[key(address, timestamp, _PUSHED, device)] = 1
+        return not any(self._is_aborted(address, timestamp) for timestamp in timestamps)
 
-    def _taking(self, handler: Handler) -> Handler:
+    def _accepting(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:
-            address, stamp = self._context.locate(request)[1], request.timestamp()
-            brought, is_taken = key(address, stamp, _BROUGHT), False
-            self._notes[brought] += 1
+            address, timestamp = self._context.locate(request)[1], request.timestamp()
+            received, is_accepted = key(address, timestamp, _RECEIVED), False
+            self._notes[received] += 1
             try:
-                if self._is_withdrawn(address, stamp):
-                    raise Promised(address.name, stamp)
+                if self._is_aborted(address, timestamp):
+                    raise Promised(address.name, timestamp)
                 response = handler(request)
-                is_taken = is_stored(request, response)
+                is_accepted = is_stored(request, response)
                 return response
             finally:
-                self._notes[brought] -= not is_taken
+                self._notes[received] -= not is_accepted
 
         return handle
 
-    def _is_withdrawn(self, address: ObjectAddress, stamp: Timestamp) -> bool:
-        return self._context.clock.monotonic() < self._notes[key(address, stamp, _WITHDRAWN)]
+    def _is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        return self._context.clock.monotonic() < self._notes[key(address, timestamp, _ABORTED)]
 
 
 @dataclass(frozen=True, slots=True)
-class _Giving:
-    """An in_band.Source that waits for what is to come in the place of a withdrawn write."""
+class _AbortAwareSource:
+    """An SsyncSource that does not send an aborted write, but waits for its replacement."""
 
     withdrawals: Withdrawals
     source: Source
@@ -93,7 +95,7 @@ class _Giving:
             if self.withdrawals.may_give(self.address, opened, self.device):
                 break
             self.source.close(opened)
-            green.sleep(_LOOK_S)
+            green.sleep(_POLL_S)
         return opened
 
     def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:

@@ -1,1 +1,1 @@
-"""Layer 4: deciding what to replicate (pure) and carrying it."""
+"""Replication of objects and databases: the decisions, which are pure, and the transfers."""

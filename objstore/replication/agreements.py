@@ -1,16 +1,17 @@
-"""What was found equal, and is not asked about again until it changes: why replication costs next to nothing at rest.
+"""A cache of the partitions whose replicas were found identical. It makes anti-entropy nearly free on an idle cluster.
 
-Copies of a partition are compared suffix by suffix, or database by database (doc/formats/replication.md). With its
-answers a server of ours gives the stamp of its copy (runtime/stamps.py). Where all copies of a partition were found to
-be the same, the replicator notes an Agreement: its own stamp and those of the others. From then on a pass
+Replicas of a partition are compared suffix by suffix, or database by database (doc/formats/replication.md). An objstore
+server includes its replica's change token (runtime/stamps.py) in its responses. If all replicas match, the replicator
+records an InSyncEntry with its own token and those of the other replicas. Each later pass then does the following:
 
-    1. looks whether its own stamps are still the same: two calls of stat() for a partition
-    2. asks each other node one question about all partitions that they share (wire/stamps.py)
-    3. compares, as if for the first time, the partitions of which a stamp is another one
+1. It checks whether the local tokens have changed, which costs two stat() calls per partition.
+2. It sends each peer one request that covers all partitions that they share (wire/stamps.py).
+3. It runs a full comparison of each partition for which a token has changed.
 
-Stamps decide what is worth a look, never that something is equal or may be removed. All that is unsure is compared: a
-stamp that is missing or young, another ring, an answer that is none, a server that does not know the question (Swift's,
-or an older one of ours: it never gave a stamp, so it is never asked). An agreement ends by itself after LIFE_S.
+Tokens decide only what is compared. They never prove that data is equal or may be removed. Any doubt causes a full
+comparison: a missing or unstable token, a new ring, an invalid response, or a server that does not support the request.
+Swift's servers and older objstore servers never return a token, so they never receive that request. An entry expires
+after at most LIFE_S.
 """
 
 from __future__ import annotations
@@ -34,17 +35,22 @@ from objstore.wire import stamps
 from objstore.wire.stamps import Question
 
 LIFE_S = 86_400.0
-"""What a stamp does not tell (a bug, a tombstone that has become old) is found after so long at the latest."""
+"""The longest time until the replicator finds what tokens cannot reveal, such as a bug or an expired tombstone."""
 
 Ask = Callable[[Node, int, bytes], Reply | NodeFailure]
-"""(node, first partition, body) → its answer to the question."""
+"""Sends a token request, given the node, the first partition and the body, and returns the response."""
 StampsOf = Callable[[Sequence[int]], Sequence[bytes]]
 
 
 @dataclass(frozen=True, slots=True)
 class Agreement:
-    """own: the stamp of the copy here. others: of each other copy. until_s: monotonic seconds. contents: what else its
-    owner wants to know of the copy here."""
+    """The record that all replicas of a partition were identical.
+
+    own: The local replica's change token.
+    others: The token of each other replica.
+    until_s: The expiry time, in monotonic seconds.
+    contents: Additional data about the local replica, defined by the caller.
+    """
 
     own: bytes
     others: tuple[tuple[Node, bytes], ...]
@@ -54,8 +60,12 @@ class Agreement:
 
 @dataclass(slots=True)
 class Comparison:
-    """same: copies elsewhere that have not changed. changed: partitions to be compared. failures: of nodes that did not
-    answer; what they have is taken to be as it was."""
+    """The result of checking change tokens with the peers.
+
+    same: The number of remote replicas that have not changed.
+    changed: The partitions that need a full comparison.
+    failures: The failures of peers that did not respond. Their replicas are assumed to be unchanged.
+    """
 
     same: int = 0
     changed: set[int] = field(default_factory=set)
@@ -63,11 +73,14 @@ class Comparison:
 
 
 class Agreements:
-    """Those of the partitions of one device, by partition.
+    """The in-sync entries of one drive, by partition.
 
-    save() and load() carry them over a restart of the daemon, as JSON:
-        {"<partition>": [seconds it has left, own stamp, contents, {"<device id>": stamp, …}], …}
-    A file that is missing or damaged costs one comparison, and what it says is checked by stamps like all the rest."""
+    save() and load() keep them across a restart of the daemon, as JSON:
+
+        {"<partition>": [remaining seconds, own token, contents, {"<device id>": token, …}], …}
+
+    A missing or damaged file costs one full comparison. Loaded entries are validated by their tokens like any others.
+    """
 
     def __init__(
         self,
@@ -82,15 +95,15 @@ class Agreements:
         self._is_saved = True
 
     def note(self, partition: int, own: bytes, others: Sequence[tuple[Node, bytes]], contents: bytes = b"") -> None:
-        """All copies were found equal; the stamps are from before they were compared."""
+        """Records that all replicas are identical. The tokens must have been read before the comparison."""
         if own != UNSETTLED and all(stamp != UNSETTLED for _, stamp in others):
-            # Not all on one day: they were made within minutes.
+            # Spread the expiry times, because most entries are created within minutes of each other.
             until_s = self._monotonic() + self._uniform(self._life_s / 2, self._life_s)
             self._known[partition] = Agreement(own, tuple(others), until_s, contents)
             self._is_saved = False
 
     def holds(self, partition: int, own: bytes) -> bool:
-        """Whether there is one, as far as can be told here. own: the stamp now."""
+        """Returns whether the partition has an unexpired entry that matches `own`, the current local token."""
         known = self._known.get(partition)
         return known is not None and is_same(own, known.own) and self._monotonic() < known.until_s
 
@@ -103,7 +116,7 @@ class Agreements:
             self._is_saved = False
 
     def save(self, path: Path) -> None:
-        """If there is anything new. Blocks; for a native thread. Raises OSError."""
+        """Writes the cache if it has changed. Blocks, so it must run in a native thread. Raises OSError."""
         if self._is_saved:
             return
         self._is_saved = True
@@ -117,7 +130,7 @@ class Agreements:
                     {node.id: stamp.hex() for node, stamp in known.others},
                 ]
                 for partition, known in list(self._known.items())
-                if known.others  # Of nothing, or without another copy, nobody has to be asked anyway.
+                if known.others  # An empty or unreplicated partition needs no requests anyway.
             }
         )
         temporary = path.with_name(f".{path.name}.{os.getpid()}")
@@ -125,8 +138,10 @@ class Agreements:
         temporary.replace(path)
 
     def load(self, path: Path, primaries: Callable[[int], Sequence[Node]]) -> None:
-        """Only what is about the nodes that the ring names now. primaries: of a partition, this device among them; none
-        where it is not. Blocks."""
+        """Loads the entries whose replicas match the current ring. Blocks.
+
+        primaries: Returns a partition's primaries including this drive, or nothing if this drive is not one of them.
+        """
         try:
             for key, (left_s, own, contents, others) in json.loads(path.read_text()).items():
                 nodes = {str(node.id): node for node in primaries(int(key))}
@@ -138,8 +153,7 @@ class Agreements:
             self._known.clear()
 
     def compare(self, partitions: Sequence[int], ask: Ask) -> Comparison:
-        """Ask the other nodes about partitions on which there is an agreement; those that have changed have none any
-        more."""
+        """Checks the tokens of cached partitions with the peers, and removes the entries of those that have changed."""
         found = Comparison()
         for node, remembered in self._by_node(partitions):
             for some in _pieces(remembered):
@@ -157,10 +171,10 @@ class Agreements:
 
 
 def answer(request: Request, stamps_of: StampsOf) -> Response:
-    """The server's side. Raises BadRequest, and what stamps_of raises."""
-    question = Question.parse(request.body.read(stamps.QUESTION_BYTES + 1))
-    found = stamps_of(question.partitions)
-    if question.is_unchanged(found):
+    """Responds to a token request on the server. Raises BadRequest, and any error of `stamps_of`."""
+    query = Question.parse(request.body.read(stamps.QUESTION_BYTES + 1))
+    found = stamps_of(query.partitions)
+    if query.is_unchanged(found):
         return Response(HTTPStatus.NO_CONTENT)
     return Response(HTTPStatus.OK, {"content-type": stamps.CONTENT_TYPE}, b"".join(found))
 

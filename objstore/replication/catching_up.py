@@ -1,15 +1,18 @@
-"""How a drive comes by its votes (runtime/votes.py): its replicator keeps its file, and has the other primaries bring
-what the drive may lack.
+"""Backfill, by which a stale replica becomes in sync (runtime/votes.py).
 
-With each pass the file is compared with the ring. A partition that is not this drive's any more loses its vote: when it
-comes back something will be missing. One that has no vote gets it when all its other primaries have said that this
-drive has everything that they have (wire/catch_up.py). That is enough: what was acknowledged is on a majority, and
-where one copy of it was lost another has it. Nobody has to ask whether the others have votes themselves: what none of
-them has is nowhere.
+A drive's replicator maintains the drive's sync state, and requests any data that the drive may lack from the other
+primaries.
 
-While a replica moves (ring/moves.py), its source keeps its vote and counts as one of those primaries. The destination
-catches up twice. Proxies do not depend on it while it has no vote, so it may miss a request that is in flight when it
-gets the vote; the second round, RING_KNOWN_S later, fetches that. The move cannot end before the second round is done.
+Each pass compares the sync state with the ring. A partition that is no longer assigned to the drive becomes stale,
+because the drive will have missed writes if the partition returns. A stale partition becomes in sync when all its other
+primaries have confirmed that the drive has everything that they have (wire/catch_up.py). That is sufficient: every
+acknowledged write is on a majority, so if one replica has lost it, another has it. Whether the other primaries are in
+sync themselves does not matter, because data that none of them has exists nowhere.
+
+While a replica moves (ring/moves.py), its source stays in sync and counts as one of those primaries. The destination is
+backfilled twice. Proxies do not depend on it while it is stale, so it may miss a request that is in flight when it
+becomes in sync. The second round, RING_KNOWN_S later, fetches such writes. The move cannot finish before the second
+round.
 """
 
 from __future__ import annotations
@@ -33,20 +36,25 @@ from objstore.runtime.votes import Ballot, Votes
 from objstore.wire import catch_up
 
 RING_KNOWN_S = CHECK_INTERVAL_S + 5.0
-"""Who writes by the ring before may still acknowledge without this drive, so nobody is asked sooner."""
+"""The delay before backfill starts. Until then, a proxy with the previous ring may acknowledge writes without this
+drive."""
 _WRITTEN_EVERY_S = 3600.0
-"""The file also tells when the drive was here last, and which copy of it is old."""
+"""The interval at which the sync state is rewritten. The file also shows when the drive was last present, and which
+copy of the file is outdated."""
 _log = logging.getLogger("objstore.replication")
 
 Ask = Callable[[Node, int, Sequence[tuple[str, str]], bytes], Reply | NodeFailure]
-"""REPLICATE of a partition: (node, partition, headers, body) → its answer."""
+"""Sends a REPLICATE request, given the node, partition, headers and body, and returns the response."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lacking:
-    """What a drive has no vote for. own: its id in the ring. mark: of the file that says so.
+    """The partitions for which a drive needs backfill.
 
-    is_second_round: the drive has all its votes, and these are the partitions that have moved to it."""
+    own: The drive's ID in the ring.
+    mark: The identifier of the sync state from which this list was computed.
+    is_second_round: Whether the drive is fully in sync, and these are the partitions that are moving to it.
+    """
 
     ring: Ring
     own: int
@@ -56,7 +64,7 @@ class Lacking:
 
 
 class CatchingUp:
-    """Of one kind of data on this node's drives; of one process. Blocks on disks now and then."""
+    """The backfill of one kind of data on this node's drives, in one process. Its methods may block on a drive."""
 
     def __init__(self, votes: Votes, fs: Fs, clock: Clock, ask: Ask) -> None:
         self._votes = votes
@@ -68,11 +76,11 @@ class CatchingUp:
         self._assigned: dict[int, frozenset[str]] = {}
         self._leaving: dict[int, frozenset[str]] = {}
         self._second_round: dict[int, set[int]] = {}
-        """By device id: the partitions that are moving to it and have not had their second round under this ring."""
-        self._voted_s: dict[int, float] = {}
+        """By drive ID, the partitions that are moving to the drive and await their second round under this ring."""
+        self._in_sync_since_s: dict[int, float] = {}
 
     def lacking(self, drive: str, ring: Ring, own: int) -> Lacking | None:
-        """None when the drive has all its votes. own: its id in the ring. Raises OSError."""
+        """Returns the partitions that need backfill, or None. `own` is the drive's ID in the ring. Raises OSError."""
         if ring is not self._ring:
             self._ring, self._ring_since_s = ring, self._clock.monotonic()
             self._assigned.clear()
@@ -83,7 +91,7 @@ class CatchingUp:
             self._second_round[own] = {each for each, move in ring.moves.items() if move.destination == own}
         kept = assigned | self._leaving[own] if self._leaving[own] else assigned
         known = self._votes.ballot(drive)
-        # One that was never marked has voted for all it was asked about, and goes on.
+        # A drive without a sync state has so far counted as in sync for every partition, and continues to.
         has = kept if known is None else known.under(ring.partition_count) & kept
         if known is None or has != known.partitions or not self._is_fresh(known):
             known = self._votes.write(self._fs, drive, Ballot(has, ring.partition_count))
@@ -94,76 +102,80 @@ class CatchingUp:
         return None
 
     def catch_up(self, drive: str, lacking: Lacking, on_drive: Callable[..., Any] = call) -> int:
-        """Get what is lacking, and the votes; how many partitions are left without, or await their second round.
-        on_drive: calls a function with its arguments in a thread of the drive. Raises OSError."""
+        """Backfills the partitions and marks them as in sync. Raises OSError.
+
+        Returns the number of partitions that are still stale or await their second round.
+
+        on_drive: Calls a function with its arguments in a thread of the drive.
+        """
         left = len(lacking.partitions)
         if self._clock.monotonic() - self._ring_since_s < RING_KNOWN_S:
             return left
         if lacking.is_second_round:
-            return self._catch_up_again(lacking)
+            return self._run_second_round(lacking)
         mark = lacking.mark
-        for some in _pieces(lacking.partitions):
-            level = self._fetched(lacking, some)
+        for batch in _batches(lacking.partitions):
+            confirmed = self._fetched(lacking, batch)
             known = on_drive(self._votes.ballot, drive)
             if known is None or known.mark != mark:
-                break  # Another drive stands there: what was brought was for the one before.
-            if level:
+                break  # The drive has been replaced, and the data went to its predecessor.
+            if confirmed:
                 mark = on_drive(
                     self._votes.write,
                     self._fs,
                     drive,
-                    replace(known, partitions=known.partitions | set(map(str, level))),
+                    replace(known, partitions=known.partitions | set(map(str, confirmed))),
                 ).mark
-                self._voted_s[lacking.own] = self._clock.monotonic()
-            left -= len(level)
-        _log.info("drive=%s partitions without a vote=%d of %d", drive, left, len(lacking.partitions))
+                self._in_sync_since_s[lacking.own] = self._clock.monotonic()
+            left -= len(confirmed)
+        _log.info("drive=%s stale partitions=%d of %d", drive, left, len(lacking.partitions))
         return left or len(self._second_round[lacking.own])
 
-    def _catch_up_again(self, lacking: Lacking) -> int:
+    def _run_second_round(self, lacking: Lacking) -> int:
         waiting = self._second_round[lacking.own]
-        if self._clock.monotonic() - self._voted_s.get(lacking.own, self._ring_since_s) >= RING_KNOWN_S:
-            for some in _pieces(lacking.partitions):
-                waiting -= self._fetched(lacking, some)
+        if self._clock.monotonic() - self._in_sync_since_s.get(lacking.own, self._ring_since_s) >= RING_KNOWN_S:
+            for batch in _batches(lacking.partitions):
+                waiting -= self._fetched(lacking, batch)
         return len(waiting)
 
     def _fetched(self, lacking: Lacking, partitions: Sequence[int]) -> set[int]:
-        """Has every other member send what it has of these partitions; returns those that all of them confirm."""
-        level = set(partitions)
+        """Requests these partitions from every other member, and returns those that all members confirm."""
+        confirmed = set(partitions)
         for node, shared in _by_node(lacking, partitions):
-            level -= set(shared) - self._confirmed(node, lacking.own, shared)
-        return level
+            confirmed -= set(shared) - self._confirmed(node, lacking.own, shared)
+        return confirmed
 
     def _is_fresh(self, known: Ballot) -> bool:
         return bool(known.mark) and abs(self._clock.now().seconds - known.written_s) < _WRITTEN_EVERY_S
 
     def _confirmed(self, node: Node, own: int, partitions: Sequence[int]) -> set[int]:
-        """Those of which the drive has now all that the node has."""
+        """Returns the partitions for which the drive now has everything that the peer has."""
         found: set[int] = set()
         while waiting := [each for each in partitions if each not in found]:
             reply = self._ask(node, waiting[0], catch_up.headers_of(own), catch_up.encode(waiting))
             if isinstance(reply, NodeFailure):
-                _log.warning("catching up: %s", reply.reason)
+                _log.warning("backfill failed: %s", reply.reason)
                 break
             if reply.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-                _log.warning("catching up: %s", NodeFailure.of_status(node, reply.status, "REPLICATE").reason)
+                _log.warning("backfill failed: %s", NodeFailure.of_status(node, reply.status, "REPLICATE").reason)
                 break
             more = catch_up.confirmed(waiting, reply.headers, reply.body)
             if more is None:
-                return set(partitions)  # Swift's: it promises nothing, and nothing is promised of it.
+                return set(partitions)  # A Swift server gives no guarantee, and the cluster's guarantees exclude it.
             if not more:
                 break
             found |= more
         return found
 
 
-def _pieces(partitions: Sequence[int]) -> Iterator[list[int]]:
+def _batches(partitions: Sequence[int]) -> Iterator[list[int]]:
     remaining = iter(partitions)
     while piece := list(islice(remaining, catch_up.PARTITIONS_MAX)):
         yield piece
 
 
 def _by_node(lacking: Lacking, partitions: Sequence[int]) -> Iterator[tuple[Node, list[int]]]:
-    """The other members, each with those of the partitions that it has, too."""
+    """Yields each other member with the partitions that it shares with this drive."""
     shared: dict[int, tuple[Node, list[int]]] = {}
     for partition in partitions:
         for node in lacking.ring.members(partition):

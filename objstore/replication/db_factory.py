@@ -1,4 +1,4 @@
-"""Putting a replicator of databases together from its settings: what the factories of both kinds share."""
+"""Construction of a database replicator from its settings, shared by the account and container factories."""
 
 from __future__ import annotations
 
@@ -30,10 +30,13 @@ S = TypeVar("S", AccountReplicatorSettings, ContainerReplicatorSettings)
 def make_replicator(
     surroundings: Surroundings[S], kind: Kind, kindred: Callable[[Callable[[], Ring]], Kindred]
 ) -> DatabaseReplicator:
-    """kindred: made with the ring of this moment. Raises RingFileError where there is no ring."""
+    """Builds a replicator. Raises RingFileError if there is no ring.
+
+    kindred: Builds the hooks for the database type, given a function that returns the current ring.
+    """
     settings, cluster = surroundings.settings, surroundings.cluster
     reloading = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
-    assert reloading.current is not None  # Read now: a daemon without a ring must not start.
+    assert reloading.current is not None  # Read the ring now, because a daemon without one must not start.
     logger = logging.getLogger(f"objstore.{surroundings.name}")
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
     ip, port = surroundings.address

@@ -1,10 +1,11 @@
-"""A whole database for a peer that has none, or is far behind: a copy as of one moment, brought to its tmp/.
+"""Transfer of a whole database to a peer that has none or is far behind.
 
-1. SQLite copies the file into its own directory, as *.tmp (who finds an old one removes it). Writers wait
-   only for that, never for the network, and no page of the copy is half written.
-2. rsync takes it to the peer's tmp/, where a module is configured; where that fails, or there is none, it goes in
-   pieces over REPLICATE, which our own servers know (doc/decisions).
-3. complete_rsync or rsync_then_merge make it the peer's database. Only the peer removes what it replaces.
+1. SQLite writes a snapshot as a *.tmp file in the database's directory. Writers wait only for this step, never for the
+   network, and the snapshot has no partly written pages. The replicator removes old snapshots that it finds.
+2. rsync copies the snapshot to the peer's tmp/, if a module is configured. If there is none or rsync fails, the file is
+   uploaded in pieces by REPLICATE, which only objstore's servers support (doc/decisions/0010).
+3. complete_rsync or rsync_then_merge installs the file as the peer's database. Only the peer removes the file that it
+   replaces.
 """
 
 from __future__ import annotations
@@ -30,8 +31,10 @@ COPY_SUFFIX = ".tmp"
 
 @dataclass(frozen=True, slots=True)
 class Files:
-    """Sends whole files. rsync: None where it is not installed or no module is set. region: of this node, None when it
-    is not known."""
+    """A sender of whole database files.
+
+    rsync: None if rsync is not installed or no module is configured.
+    """
 
     peers: DatabasePeers
     rsync: Rsync | None = None
@@ -39,22 +42,27 @@ class Files:
     def send(
         self, database: Database, path: str, sender_id: str, place: Place, *, is_merge: bool, is_far: bool = False
     ) -> Done | Missing | NodeFailure:
-        """Bring the file at `path` (of that database, whose id is sender_id) to a peer. is_merge: it has one."""
+        """Sends the file at `path` to a peer.
+
+        sender_id: The database's ID.
+        is_merge: Whether the peer already has a replica, which it merges into the file.
+        is_far: Whether the peer is in another region.
+        """
         location = database.location
         copy = f"{location.directory}/{uuid.uuid4().hex}{COPY_SUFFIX}"
         try:
             database.shared.threads.run(location.device_path, snapshot, path, copy)
-            answer = self._bring(database, copy, sender_id, place, is_far)
+            response = self._transfer(database, copy, sender_id, place, is_far)
         except (OSError, sqlite3.Error, Busy) as error:
-            return NodeFailure(f"no copy of {path}: {error}")
+            return NodeFailure(f"cannot take a snapshot of {path}: {error}")
         finally:
             database.shared.threads.release(location.device_path, partial(_remove, copy))
-        if not isinstance(answer, Done):
-            return answer
+        if not isinstance(response, Done):
+            return response
         finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
         return finish(place, sender_id, os.path.basename(path))
 
-    def _bring(
+    def _transfer(
         self, database: Database, copy: str, name: str, place: Place, is_far: bool
     ) -> Done | Missing | NodeFailure:
         run = database.shared.threads.run
@@ -68,7 +76,7 @@ class Files:
             if not problem:
                 return Done()
             database.shared.logger.info(
-                "peer=%s hash=%s problem=%r: rsync failed, sending in band", place, place.hash, problem
+                "peer=%s hash=%s problem=%r: rsync failed, uploading over HTTP", place, place.hash, problem
             )
         return self._upload(lambda offset: run(device, _piece, copy, offset), name, place)
 
@@ -80,9 +88,9 @@ class Files:
     def _upload(self, piece: Callable[[int], bytes], name: str, place: Place) -> Done | Missing | NodeFailure:
         offset = 0
         while data := piece(offset):
-            answer = self.peers.upload(place, name, offset, data)
-            if not isinstance(answer, Done):
-                return answer
+            response = self.peers.upload(place, name, offset, data)
+            if not isinstance(response, Done):
+                return response
             offset += len(data)
         return Done()
 

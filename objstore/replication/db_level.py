@@ -1,7 +1,9 @@
-"""TIMES and SPREAD of an account or container server (wire/times.py): what a database holds, and bringing it to others
-while a client's read waits. The same exchange as that of the replicator, for one database, at once.
+"""Read repair and backfill on an account or container server.
 
-And bringing all databases of some partitions to a replica that may have lost something (wire/catch_up.py).
+TIMES returns the digest of a database, and SPREAD pushes the database to other replicas while a client's read waits
+(wire/times.py). The push is the replicator's usual exchange, run immediately for one database.
+
+Backfill pushes all databases of some partitions to a replica that may have lost data (wire/catch_up.py).
 """
 
 from __future__ import annotations
@@ -36,16 +38,19 @@ from objstore.wire.container_change import CLOSED, is_closed
 from objstore.wire.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
 
 PATIENCE_S = 5.0
-"""For one answer of another server: a client waits."""
+"""The timeout for one response from another server. It is short because a client is waiting."""
 _CONNECT_S = 0.5
-_ROUNDS_AT_MOST = 3
-"""A whole file goes first, then what came meanwhile."""
+_ROUNDS_MAX = 3
+"""The first round may send a whole file. Later rounds send the rows that arrived in the meantime."""
 _log = logging.getLogger("objstore.replication")
 
 
 @dataclass(frozen=True, slots=True)
 class DatabaseLevels:
-    """segments: of a path to a database of this kind."""
+    """The handlers of TIMES, SPREAD and backfill requests.
+
+    segments: The number of segments in the path of a database of this type.
+    """
 
     node: DatabaseNode
     sender: Sender
@@ -76,25 +81,25 @@ class DatabaseLevels:
         return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
 
     def spread(self, request: Request) -> Response:
-        """Raises BadRequest, RingFileError, NotFound."""
+        """Pushes the database to the drives that the request names. Raises BadRequest, RingFileError or NotFound."""
         database, path = self._database(request)
         targets = devices_in(request.header(TO))
         if not targets:
-            raise BadRequest(f"{TO}: expected ids of devices")
+            raise BadRequest(f"{TO}: expected drive IDs")
         state = self._state(database)
-        level = [
+        repaired = [
             str(node.id)
             for node in self._nodes(targets)
-            if self._is_brought(database, state, node, path.partition, is_for_read=True)
+            if self._push_database(database, state, node, path.partition, is_for_read=True)
         ]
-        return Response(HTTPStatus.OK, {TO: ",".join(level)})
+        return Response(HTTPStatus.OK, {TO: ",".join(repaired)})
 
     def replicating(self, replicate: Handler) -> Handler:
-        """REPLICATE, with what wire/catch_up.py asks for."""
+        """Returns a REPLICATE handler that also serves backfill requests (wire/catch_up.py)."""
         return lambda request: self.catch_up(request) if catch_up.is_question(request.header) else replicate(request)
 
     def catch_up(self, request: Request) -> Response:
-        """Raises BadRequest, DeviceUnavailable."""
+        """Serves a backfill request. Raises BadRequest or DeviceUnavailable."""
         device_path = self.node.devices.path(request.backend_path(2, 2).device)
         target, partitions = catch_up.asked(request.header, request.body.read(catch_up.BYTES_MAX + 1))
         until_s = green.monotonic() + catch_up.ANSWER_S
@@ -103,15 +108,15 @@ class DatabaseLevels:
         for partition in partitions:
             node = self.node.ring.established_primary(partition, target)
             if node is not None and unless_stalled(
-                partial(self._has_all, node, device_path, partition, until_s), check
+                partial(self._push_partition, node, device_path, partition, until_s), check
             ):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break
         return Response(HTTPStatus.OK, {"content-type": catch_up.CONTENT_TYPE}, catch_up.encode(done))
 
-    def _has_all(self, node: Node, device_path: str, partition: int, until_s: float) -> bool:
-        """Whether the node has now all that is here of a partition."""
+    def _push_partition(self, node: Node, device_path: str, partition: int, until_s: float) -> bool:
+        """Pushes a partition's databases to a replica, and returns whether it now has all of them."""
         databases = self.node.databases
         found = databases.threads.run(
             device_path, lambda: list(on_disk.locations(device_path, databases.kind.datadir, partition))
@@ -121,12 +126,12 @@ class DatabaseLevels:
             try:
                 if green.monotonic() > until_s:
                     return False
-                if not self._is_brought(database, self._state(database), node, str(partition)):
+                if not self._push_database(database, self._state(database), node, str(partition)):
                     return False
             except NotFound:
                 continue
             except (DomainError, OSError, sqlite3.Error) as error:
-                _log.warning("hash=%s device=%r problem=%s: not brought", location.hash, location.device, error)
+                _log.warning("hash=%s device=%r problem=%s: backfill failed", location.hash, location.device, error)
                 return False
         return True
 
@@ -134,20 +139,23 @@ class DatabaseLevels:
         devices = self.node.ring.current.devices
         return (Node(device) for each in device_ids if each < len(devices) and (device := devices[each]) is not None)
 
-    def _is_brought(
+    def _push_database(
         self, database: Database, state: outbound.LocalState, node: Node, partition: str, *, is_for_read: bool = False
     ) -> bool:
-        """is_for_read: the shard ranges suffice, because a listing reads the remaining rows from a majority."""
+        """Pushes one database to a replica, and returns whether the replica has confirmed it.
+
+        is_for_read: Whether the shard ranges suffice. A listing reads the remaining rows from a majority.
+        """
         place = Place(node, int(partition), database.location.hash)
-        for _ in range(_ROUNDS_AT_MOST):
-            # What we noted to have pushed there may have been lost since: the peer says what it has.
+        for _ in range(_ROUNDS_MAX):
+            # The peer may have lost rows since the last push, so use its own sync point instead of ours.
             report = self.sender.send(database, state, place, is_handoff=True)
             if is_for_read and report.has_ranges_only:
                 return True
             if report.fate is not Fate.BEHIND:
                 break
         if report.fate is not Fate.CONFIRMED:
-            _log.warning("hash=%s peer=%s problem=%r: not brought", place.hash, place, report.reason)
+            _log.warning("hash=%s peer=%s problem=%r: push failed", place.hash, place, report.reason)
         return report.fate is Fate.CONFIRMED
 
     def _database(self, request: Request) -> tuple[Database, BackendPath]:

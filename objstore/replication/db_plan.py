@@ -1,8 +1,8 @@
-"""What has to be sent to a replica of a database, and when a copy that does not belong here may go. Pure.
+"""The decisions of database replication: what to send to a replica, and when a local database may be removed. Pure.
 
-Every row has a ROWID that only grows, and every replica knows, for each other one, up to which of its
-ROWIDs it has merged: its point. The hash covers all rows, so replicas of equal hash hold the same ones. Source: formats
-6.8.
+Every row has a ROWID, and ROWIDs only grow. For each other replica, a replica records the highest ROWID that it has
+merged, which is called the sync point. The hash covers all rows, so replicas with equal hashes hold the same rows. See
+doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -14,14 +14,17 @@ from enum import Enum, auto
 from objstore.wire.shard_range import MOVING_OUT, ShardRange
 
 PER_DIFF = 1000
-"""Rows of one merge_items, unless the settings say otherwise."""
+"""The default number of rows in one merge_items request."""
 MAX_DIFFS = 100
-"""merge_items to one peer in one pass; the rest waits for the next."""
+"""The default number of merge_items requests to one peer in one pass. Remaining rows wait for the next pass."""
 
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """One replica's rows, as far as a plan needs them. max_row: the highest ROWID it ever gave, -1 for none."""
+    """A summary of one replica's rows.
+
+    max_row: The highest ROWID that the replica has ever assigned, or -1.
+    """
 
     max_row: int
     hash: str
@@ -29,12 +32,12 @@ class Side:
 
 @dataclass(frozen=True, slots=True)
 class InSync:
-    """The peer holds every row of ours."""
+    """The peer has every local row."""
 
 
 @dataclass(frozen=True, slots=True)
 class SendRows:
-    """Rows of ROWIDs above `after`, `count_max` at most in all."""
+    """The plan to send at most `count_max` rows with ROWIDs above `after`."""
 
     after: int
     count_max: int
@@ -42,7 +45,7 @@ class SendRows:
 
 @dataclass(frozen=True, slots=True)
 class SendFile:
-    """The whole file, into which the peer merges what it has (rsync_then_merge)."""
+    """The plan to send the whole file, into which the peer merges its own rows (rsync_then_merge)."""
 
 
 Plan = InSync | SendRows | SendFile
@@ -51,11 +54,13 @@ Plan = InSync | SendRows | SendFile
 def plan(
     local: Side, remote: Side, point: int, outgoing: int, *, per_diff: int = PER_DIFF, max_diffs: int = MAX_DIFFS
 ) -> Plan:
-    """What brings the peer's rows up to ours.
+    """Returns the plan that gives the peer all local rows.
 
-    point: what the peer says it has merged of us; outgoing: what we noted to have pushed there. Both are -1 when
-    nothing. One above our own last row was never ours to give (this file was restored from an older copy, or somebody
-    lied): then nothing is known, and all is sent.
+    point: The peer's sync point for this replica, or -1.
+    outgoing: The highest ROWID that this replica has recorded as pushed to the peer, or -1.
+
+    A value above the last local row is invalid: the local file was restored from an older copy, or the peer is wrong.
+    All rows are sent in that case.
     """
     if local.hash == remote.hash:
         return InSync()
@@ -70,30 +75,35 @@ def plan(
 
 
 def may_send_rows(own: ShardRange | None, has_other_ranges: bool) -> bool:
-    """Whether a container's rows are for its replicas. Those of one that is being sharded (or shrunk) go to its shards
-    instead: sent to replicas they would come back to life there."""
+    """Returns whether a container's rows may be sent to its replicas.
+
+    The rows of a container that is being sharded or shrunk go to its shards instead. Sending them to replicas would
+    resurrect them there.
+    """
     return own is None or not has_other_ranges or own.state not in MOVING_OUT
 
 
 class Fate(Enum):
-    """What one peer has of our rows at the end of an exchange."""
+    """The state of a peer's replica at the end of an exchange."""
 
     CONFIRMED = auto()
-    """Everything, as it said itself."""
+    """The peer has confirmed that it has all local rows."""
     BEHIND = auto()
-    """It took some of it, and will get more in the next pass."""
+    """The peer has accepted some rows, and receives more in the next pass."""
     ABSENT = auto()
-    """It has no such database, and was not given one."""
+    """The peer has no such database, and was not sent one."""
     UNMOUNTED = auto()
-    """Its disk is away; another node stands in."""
+    """The peer's drive is unavailable, so a handoff is used instead."""
     FAILED = auto()
-    """It did not answer, or not as a replica does."""
+    """The peer did not respond, or its response was invalid."""
 
 
 def may_remove_handoff(fates: Sequence[Fate], primary_count: int, handoff_delete: int = 0) -> bool:
-    """Whether a database on a device that is not a primary may go. fates: of the primaries only, not of who stood in.
+    """Returns whether a database may be removed from a drive that is not one of its primaries.
 
-    handoff_delete: how many must have confirmed; 0 for all. Fewer are an operator's choice for a disk that fills up.
+    fates: The states of the primaries only, excluding handoffs.
+    handoff_delete: The number of confirmations required, or 0 for all. An operator may lower it for a drive that is
+    filling up.
     """
     confirmed = sum(fate is Fate.CONFIRMED for fate in fates)
     needed = min(handoff_delete, primary_count) or primary_count
@@ -101,7 +111,10 @@ def may_remove_handoff(fates: Sequence[Fate], primary_count: int, handoff_delete
 
 
 def may_reclaim(fates: Iterable[Fate], primary_count: int) -> bool:
-    """Whether a database that has been deleted for longer than reclaim_age may go: when every other primary answered
-    that it has the same, or has it no more. primary_count: without this node."""
-    settled = [fate for fate in fates if fate in (Fate.CONFIRMED, Fate.ABSENT)]
-    return len(settled) >= primary_count
+    """Returns whether a database that was deleted more than reclaim_age ago may be removed.
+
+    Every other primary must have reported that it has the same rows or no longer has the database. `primary_count`
+    excludes this drive.
+    """
+    converged = [fate for fate in fates if fate in (Fate.CONFIRMED, Fate.ABSENT)]
+    return len(converged) >= primary_count

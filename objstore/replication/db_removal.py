@@ -1,8 +1,9 @@
-"""Taking a database off a device for good: after a handoff went home, or long after its deletion.
+"""Permanent removal of a database from a drive, after a handoff has been reverted or long after the database's
+deletion.
 
-Everything happens under the directory's lock, after a last look that nothing has changed since the other replicas
-confirmed what they have: a row that arrived in between keeps the database. Whoever waits for the lock finds the
-database gone when it gets it, and says so (404) to its caller. Nothing here is ever done on a doubt.
+The removal runs under the directory's lock, after a final check that nothing has changed since the other replicas
+confirmed their state. A row that arrived in between prevents it, as does any other doubt. A request that was waiting
+for the lock then finds no database, and gets 404.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ _LEFTOVERS = (".db.pending", ".db-journal")
 
 
 def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> bool:
-    """Remove a database whose LocalState.fingerprint is still this one, durably; False when something has changed.
+    """Durably removes a database if its LocalState.fingerprint still matches. Returns False if it has changed.
 
-    Raises LockTimeout, OSError, sqlite3.Error.
+    Raises LockTimeout, OSError or sqlite3.Error.
     """
     location, fs = database.location, database.shared.fs
 
@@ -46,9 +47,9 @@ def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> boo
 
 
 def remove_empty(database: Database) -> bool:
-    """Clear away the directories of a database that is gone; False when there is something in them after all.
+    """Removes the directories of a database that no longer exists. Returns False if they hold data after all.
 
-    Raises LockTimeout, OSError.
+    Raises LockTimeout or OSError.
     """
     location = database.location
 
@@ -65,7 +66,10 @@ def remove_empty(database: Database) -> bool:
 
 
 def _remove_directories(fs: Fs, location: Location) -> None:
-    """Under the directory's lock, which goes last: whoever waits for it sees that its file has gone (Fs.lock)."""
+    """Removes leftover files and empty directories, under the directory's lock.
+
+    The lock file is the last file to be removed. A process that waits for the lock notices the removal (Fs.lock).
+    """
     for suffix in _LEFTOVERS:
         fs.unlink(f"{location.directory}/{location.hash}{suffix}")
     fs.unlink(location.lock_path)
@@ -77,8 +81,11 @@ def _remove_directories(fs: Fs, location: Location) -> None:
 
 
 def remove_old_copies(fs: Fs, location: Location, before_s: float) -> int:
-    """Remove *.tmp in the directory that nobody has touched since a wall time: what a crash left of a copy or of a
-    database in the making. How many. Blocks."""
+    """Removes the *.tmp files that were last modified before the Unix time `before_s`, and returns their number.
+    Blocks.
+
+    A crash leaves such files behind, from a snapshot or from the creation of a database.
+    """
     removed = 0
     try:
         names = os.listdir(location.directory)

@@ -1,15 +1,17 @@
-"""The replicator of account or container databases: every database of this node's devices, brought to its other places.
+"""The replicator of account and container databases, which pushes every database on this node's drives to its replicas.
 
-One engine for both kinds (account/passes/replicate.py, container/passes/replicate.py); what differs is a Kindred.
-Partitions whose databases were all found equal everywhere are one job together, a question to each other node whether
-that is still so (replication/agreements.py). Of the others a job is one database:
+Both database types share this engine (account/passes/replicate.py, container/passes/replicate.py), and ReplicationHooks
+holds the differences. All of a drive's partitions that are cached as in sync form one job, which checks their change
+tokens with each peer (replication/agreements.py). In the other partitions, each database is one job:
 
-    a primary's      goes to the other primaries; where a primary's disk is away, the next handoff stands in
-    a handoff's      goes to all primaries, and is removed once each of them has said that it has it all
-    long deleted     is removed once nobody else knows more of it; it is given to nobody who has it no more
+- A database on a primary is pushed to the other primaries. If a primary's drive is unavailable, the next handoff is
+  used instead.
+- A database on a handoff is pushed to all primaries, and removed after each has confirmed that it has everything.
+- A database that was deleted long ago is removed once no other replica has newer data. It is never sent to a replica
+  that has already removed it.
 
-A peer that is down, or lies, costs a failure and is tried again in the next pass. See doc/formats/rings.md and
-doc/formats/databases.md.
+A peer that is down or sends an invalid response counts as a failure, and is retried in the next pass. See
+doc/formats/rings.md and doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -48,19 +50,30 @@ from objstore.runtime.devices import Devices
 from objstore.runtime.votes import WITHOUT_VOTE
 
 _STATS = ("success", "diff", "no_change", "rsync", "remove", "empty", "rows")
-"""What recon shows of a pass, by Swift's names: rows sent to a peer, nothing to send, a whole file sent (by whatever
-means), databases removed, directories cleared."""
-_LOOKS_PER_DATABASE = 5
-"""Calls of the system, for the patrol."""
+"""The counters that recon shows, by Swift's names.
+
+diff: Exchanges that sent rows.
+no_change: Exchanges with nothing to send.
+rsync: Whole files sent, by any method.
+remove: Databases removed.
+empty: Empty directories removed.
+"""
+_CALLS_PER_DATABASE = 5
+"""The number of system calls that the scrubber is charged for one database."""
 STAND_INS_MAX = 1
-"""Handoffs that are given a database in the place of one primary whose disk is away, in one pass."""
+"""The number of handoffs that receive a database in one pass, in place of one primary whose drive is unavailable."""
 
 
 @dataclass(slots=True)
 class Together:
-    """The databases of one partition in one pass. stamp: of the partition before any was looked at. left: how many are
-    to be done. contents: on_disk.contents() of then. others: the stamps that the other nodes gave. is_equal: all so far
-    were the same everywhere."""
+    """The progress of one partition's databases in one pass.
+
+    stamp: The partition's change token from before the first database was read.
+    left: The number of databases that remain.
+    contents: The value of on_disk.contents() at the same time as `stamp`.
+    others: The tokens that the peers returned.
+    is_equal: Whether all databases so far were identical on all replicas.
+    """
 
     agreements: Agreements
     partition: int
@@ -71,21 +84,26 @@ class Together:
     is_equal: bool = True
 
     def add(self, stamps: Sequence[tuple[Node, bytes]] | None) -> None:
-        """One more is done. stamps: of the nodes that have the same of it; None when not all have."""
+        """Records a finished database. `stamps` holds the peers' tokens, or is None unless all replicas were
+        identical."""
         self.left -= 1
         self.is_equal = self.is_equal and stamps is not None
         for node, stamp in stamps or ():
             self.is_equal = is_same(self.others.setdefault(node.id, (node, stamp))[1], stamp) and self.is_equal
 
     def conclude(self, stamp: bytes) -> None:
-        """stamp: of the partition now."""
+        """Caches the partition as in sync if all its databases matched and `stamp`, its current token, has not
+        changed."""
         if self.is_equal and is_same(stamp, self.stamp):
             self.agreements.note(self.partition, stamp, tuple(self.others.values()), self.contents)
 
 
 @dataclass(frozen=True, slots=True)
 class DatabaseJob(Job):
-    """together: None when the database does not belong here."""
+    """The replication of one database.
+
+    together: None if this drive is not a primary of the database.
+    """
 
     location: Location
     together: Together | None = None
@@ -93,8 +111,11 @@ class DatabaseJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class CompareJob(Job):
-    """partitions: whose databases were found equal everywhere, and have not changed here. suspects: others, from which
-    something has vanished or which changed without a note."""
+    """A check of change tokens with the peers.
+
+    partitions: The partitions that are cached as in sync and have not changed locally.
+    suspects: Cached partitions in which the scrubber has found an out-of-band change.
+    """
 
     path: str
     partitions: tuple[int, ...]
@@ -103,14 +124,14 @@ class CompareJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class CannotRead(Job):
-    """A device that is away."""
+    """A job that reports an unavailable or unreadable drive."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class CatchUpJob(Job):
-    """The device may lack something that it has acknowledged."""
+    """The backfill of a drive that may lack data that it has acknowledged."""
 
     lacking: Lacking
 
@@ -120,8 +141,12 @@ ReplicateJob = DatabaseJob | CompareJob | CatchUpJob | CannotRead
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """reclaim_age_s: how long deleted things are remembered. handoffs_only: leave what is at home alone.
-    handoff_delete: how many primaries must have confirmed a handoff's; 0 for all."""
+    """The options of a database replicator.
+
+    reclaim_age_s: The time for which deletions are remembered.
+    handoffs_only: Whether to skip databases for which this drive is a primary.
+    handoff_delete: The number of primaries that must confirm a handoff's database before it is removed. 0 means all.
+    """
 
     reclaim_age_s: float = 604800.0
     handoffs_only: bool = False
@@ -129,26 +154,32 @@ class Options:
 
 
 class Kindred(Protocol):
-    """What replication does differently for one kind of database."""
+    """The steps of replication that depend on the database type."""
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
-        """Before it is sent; further databases on this device that were written to and shall be sent at once."""
+        """Prepares a database for sending. Returns other databases on this drive that it changed, which are sent
+        immediately."""
         ...
 
     def may_go(self, connection: sqlite3.Connection) -> bool:
-        """Whether nobody waits for anything of a long deleted one."""
+        """Returns whether a database that was deleted long ago has no outstanding work, and so may be removed."""
         ...
 
     def settle(self, database: Database) -> None:
-        """Afterwards, when other replicas may have changed it, or it has gone."""
+        """Runs after the exchange, during which other replicas may have changed the database or it may have been
+        removed."""
         ...
 
 
 @dataclass(slots=True)
 class DatabaseReplicator:
-    """A Pass. ring: whose devices and partitions count, asked again for every job. addresses, port: by which the ring
-    names this node's devices. memory: a directory for what outlives a restart; None: nothing does. catching_up: None:
-    nobody keeps votes."""
+    """The Pass of the account replicator and the container replicator.
+
+    ring: Returns the current ring. It is called for every job.
+    addresses, port: The values by which the ring identifies this node's drives.
+    memory: A directory for state that survives a restart, or None to keep none.
+    catching_up: None if the sync state is not maintained.
+    """
 
     name: str
     databases: Databases
@@ -164,7 +195,7 @@ class DatabaseReplicator:
     memory: Path | None = None
     catching_up: CatchingUp | None = None
     _agreements: dict[str, Agreements] = field(default_factory=dict, init=False)
-    _agreed_by: Ring | None = field(default=None, init=False)
+    _cached_ring: Ring | None = field(default=None, init=False)
     _patrol: Patrol[bool] = field(init=False)
     _changed: deque[tuple[CompareJob, int]] = field(default_factory=deque, init=False)
 
@@ -174,8 +205,8 @@ class DatabaseReplicator:
     def jobs(self, scope: Scope) -> Iterator[ReplicateJob]:
         ring, datadir = self.ring(), self.databases.kind.datadir
         self._changed.clear()
-        if ring is not self._agreed_by:  # It may name other nodes.
-            self._agreed_by = ring
+        if ring is not self._cached_ring:  # The new ring may name different replicas.
+            self._cached_ring = ring
             self._agreements.clear()
         for name in self._device_names(ring):
             if not scope.has_device(name):
@@ -183,13 +214,15 @@ class DatabaseReplicator:
             try:
                 yield from self._jobs_of(ring, name, self.devices.path(name), scope)
             except (OSError, DeviceUnavailable) as error:
-                # A directory that the ring does not name, and that is not a mount point, is not a disk that is away.
+                # A directory that is neither in the ring nor a mount point is not a missing drive.
                 if is_named_here(ring, self.addresses, name) or not isinstance(error, DeviceUnavailable):
                     yield CannotRead(f"{name}/{datadir}", name, str(error))
 
     def _device_names(self, ring: Ring) -> list[str]:
-        """Of this node's devices: those that the ring names, and those on disk that it names no more (their databases
-        have to move). None at all where the ring does not know this node: it may be another cluster's."""
+        """Returns this node's drives: those in the ring, and those that have left it and whose databases must move.
+
+        Returns none if the ring does not name this node, because the ring may belong to another cluster.
+        """
         named = local_devices(ring, self.addresses, self.port)
         if not named:
             return []
@@ -210,53 +243,53 @@ class DatabaseReplicator:
     ) -> Iterator[DatabaseJob | CompareJob | CatchUpJob]:
         datadir, here = self.databases.kind.datadir, local_devices(ring, self.addresses, self.port).get(device)
         if here is not None:
-            yield from self._votes_of(ring, device, here.id)
+            yield from self._backfill_jobs(ring, device, here.id)
         found = [partition for partition in on_disk.partitions(path, datadir) if scope.has_partition(partition)]
-        homes = {partition for partition in found if here is not None and _is_home(ring, partition, here.id)}
-        # What does not belong here first: it takes room, and may be the only copy of what came meanwhile.
-        for partition in (partition for partition in found if partition not in homes):
+        primaries = {partition for partition in found if here is not None and _is_primary(ring, partition, here.id)}
+        # Handoffs go first. They take up space, and may hold the only copy of recent writes.
+        for partition in (partition for partition in found if partition not in primaries):
             yield from self._in_partition(device, path, partition, None)
-        if self.options.handoffs_only or not homes:
+        if self.options.handoffs_only or not primaries:
             return
-        agreements = self._agreements_on(device, ring)
+        agreements = self._cache_of(device, ring)
         equal: list[int] = []
         others: list[int] = []
-        for partition, stamp in zip(sorted(homes), self._stamps(path, sorted(homes)), strict=True):
+        for partition, stamp in zip(sorted(primaries), self._stamps(path, sorted(primaries)), strict=True):
             (equal if agreements.holds(partition, stamp) else others).append(partition)
         if equal:
-            walk = self._patrol.walk(f"{path}/{datadir}", equal, self._look_at(path, agreements))
+            walk = self._patrol.walk(f"{path}/{datadir}", equal, self._scrub_check(path, agreements))
             suspects = {partition for partition, _ in walk}
             unchanged = tuple(partition for partition in equal if partition not in suspects)
             yield CompareJob(f"{device}/{datadir}: unchanged", device, path, unchanged, tuple(suspects))
         for partition in others:
             yield from self._in_partition(device, path, partition, agreements)
 
-    def _votes_of(self, ring: Ring, device: str, own: int) -> Iterator[CatchUpJob]:
+    def _backfill_jobs(self, ring: Ring, device: str, own: int) -> Iterator[CatchUpJob]:
         if self.catching_up is None:
             return
         try:
             lacking = self.catching_up.lacking(device, ring, own)
         except OSError as error:
-            self.logger.warning("device=%r problem=%r: its votes cannot be kept", device, str(error))
+            self.logger.warning("device=%r problem=%r: cannot store the sync state", device, str(error))
             return
         if lacking is not None:
-            yield CatchUpJob(f"{device}/{self.databases.kind.datadir}: catching up", device, lacking)
+            yield CatchUpJob(f"{device}/{self.databases.kind.datadir}: backfill", device, lacking)
 
-    def _agreements_on(self, device: str, ring: Ring) -> Agreements:
+    def _cache_of(self, device: str, ring: Ring) -> Agreements:
         agreements = self._agreements.get(device)
         if agreements is None:
             agreements = self._agreements[device] = Agreements(self.clock.monotonic, life_s=self._life_s())
             if self.memory is not None:
-                agreements.load(self._memory_of(self.memory, device), ring.members)
+                agreements.load(self._cache_path(self.memory, device), ring.members)
         return agreements
 
-    def _memory_of(self, directory: Path, device: str) -> Path:
+    def _cache_path(self, directory: Path, device: str) -> Path:
         return directory / f"{self.name}-{device}.agreements"
 
     def _in_partition(
         self, device: str, path: str, partition: int, agreements: Agreements | None
     ) -> Iterator[DatabaseJob]:
-        """agreements: None when the partition does not belong here."""
+        """Yields a job for each database of a partition. `agreements` is None if this drive is not a primary."""
         (stamp,) = self._stamps(path, (partition,))
         locations = list(on_disk.locations(path, self.databases.kind.datadir, partition))
         together = None
@@ -266,14 +299,14 @@ class DatabaseReplicator:
             key = f"{device}/{location.datadir}/{partition}/{location.hash}"
             yield DatabaseJob(key, device, location, together)
 
-    def _look_at(self, path: str, agreements: Agreements) -> Callable[[int, bool], tuple[bool, int]]:
-        """For the patrol: whether a partition holds something else than when it was compared, though its stamp is the
-        same."""
+    def _scrub_check(self, path: str, agreements: Agreements) -> Callable[[int, bool], tuple[bool, int]]:
+        """Returns the scrubber's check for a partition whose content has changed since its comparison, although its
+        token has not."""
 
         def look(partition: int, is_quick: bool) -> tuple[bool, int]:
             locations = list(on_disk.locations(path, self.databases.kind.datadir, partition))
             is_other = on_disk.contents(locations) != agreements.contents(partition)
-            return is_other, _LOOKS_PER_DATABASE * len(locations)
+            return is_other, _CALLS_PER_DATABASE * len(locations)
 
         return look
 
@@ -281,17 +314,20 @@ class DatabaseReplicator:
         return on_disk.stamps(path, self.databases.kind.datadir, partitions, self.clock.now().seconds)
 
     def _life_s(self) -> float:
-        """Deletions are forgotten when their database is looked at: not long after their age."""
+        """Returns the lifetime of in-sync entries.
+
+        Deletions are reclaimed only when their database is replicated, which should happen soon after reclaim_age.
+        """
         return min(LIFE_S, self.options.reclaim_age_s / 7)
 
     def run(self, job: ReplicateJob) -> Counts:
         if isinstance(job, CannotRead):
-            self.logger.error("device=%s problem=%r: its databases are not replicated", job.device, job.reason)
+            self.logger.error("device=%s problem=%r: the drive's databases are not replicated", job.device, job.reason)
             return {FAILURES: 1}
         if isinstance(job, CompareJob):
             return self._compare(job)
         if isinstance(job, CatchUpJob):
-            return self._catch_up(job)
+            return self._backfill(job)
         stamps: list[tuple[Node, bytes]] = []
         counts = self.replicate(job.location, stamps)
         if job.together is not None:
@@ -302,22 +338,22 @@ class DatabaseReplicator:
                 job.together.conclude(now)
         return counts
 
-    def _catch_up(self, job: CatchUpJob) -> Counts:
+    def _backfill(self, job: CatchUpJob) -> Counts:
         assert self.catching_up is not None, "else there is no such job"
         try:
             run = partial(self.databases.threads.run, self.devices.path(job.device))
             return {WITHOUT_VOTE: self.catching_up.catch_up(job.device, job.lacking, run)}
         except OSError as error:
-            self.logger.warning("job=%r problem=%r: not caught up", job.key, str(error))
+            self.logger.warning("job=%r problem=%r: backfill failed", job.key, str(error))
             return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
 
     def _compare(self, job: CompareJob) -> Counts:
-        """Ask whether the other copies are as they were, too; those that are not have jobs of their own."""
+        """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
         found = self._agreements[job.device].compare(job.partitions, self.sender.peers.stamps)
         for failure in found.failures:
             self.logger.warning("job=%r problem=%r: not replicated", job.key, failure.reason)
         for partition in job.suspects:
-            # The others shall compare it, too.
+            # Change the token, so that the peers compare the partition too.
             location = Location(job.path, self.databases.kind.datadir, str(partition), "")
             self.databases.threads.run_short(job.path, location.note_change)
         self._changed.extend((job, partition) for partition in sorted({*found.changed, *job.suspects}))
@@ -327,7 +363,7 @@ class DatabaseReplicator:
         if self.memory is not None:
             for device, agreements in self._agreements.items():
                 with suppress(OSError):
-                    self.databases.threads.run(device, agreements.save, self._memory_of(self.memory, device))
+                    self.databases.threads.run(device, agreements.save, self._cache_path(self.memory, device))
         counts = report.counts
         stats = {"attempted": report.job_count, "start": report.started_s, "failure": counts.get(FAILURES, 0)}
         return {
@@ -337,25 +373,28 @@ class DatabaseReplicator:
         }
 
     def replicate(self, location: Location, stamps: list[tuple[Node, bytes]] | None = None) -> Counts:
-        """Bring one database to where it belongs. stamps: is given those of the nodes that have the same of it; where
-        all have, "equal" is counted."""
+        """Replicates one database.
+
+        stamps: Receives the tokens of the peers whose replicas are identical. If all are, the counter "equal" is
+        incremented.
+        """
         counts: Counter[str] = Counter()
         database = Database(self.databases, location)
         try:
             self._replicate(database, counts, [] if stamps is None else stamps)
         except NotFound:
-            pass  # Removed meanwhile, or only leftovers: nothing to bring anywhere.
+            pass  # The database was removed meanwhile, or only leftovers remain.
         except Corrupt:
-            counts["quarantined"] += 1  # The other replicas bring a whole copy.
+            counts["quarantined"] += 1  # The other replicas restore the database.
             counts[FAILURES] += 1
         except (DomainError, OSError, sqlite3.Error) as error:
-            self.logger.warning("hash=%s device=%r problem=%s: left alone", location.hash, location.device, error)
+            self.logger.warning("hash=%s device=%r problem=%s: database skipped", location.hash, location.device, error)
             counts[FAILURES] += 1
         return dict(counts)
 
     def _replicate(self, database: Database, counts: Counter[str], stamps: list[tuple[Node, bytes]]) -> None:
         location = database.location
-        before = self._long_ago()
+        before = self._reclaim_cutoff()
         self.databases.threads.run(location.device_path, remove_old_copies, self.databases.fs, location, before.seconds)
         if not database.exists:
             if remove_empty(database):
@@ -384,40 +423,40 @@ class DatabaseReplicator:
         counts: Counter[str],
         stamps: list[tuple[Node, bytes]],
     ) -> None:
-        """Send to all primaries but this node; then see whether the database may go."""
+        """Sends the database to all other primaries, and then removes it if that is allowed."""
         ring, location = self.ring(), database.location
         partition = ring.partition(bytes.fromhex(location.hash))
         here = local_devices(ring, self.addresses, self.port).get(location.device)
-        is_home = here is not None and partition == int(location.partition) and _is_home(ring, partition, here.id)
-        others = [node for node in ring.members(partition) if not is_home or here is None or node.id != here.id]
-        is_over = self._is_over(database, state, before)
-        stand_ins = _others(ring.handoffs(partition), here) if is_home and not is_over else iter(())
-        fates = []
+        is_primary = here is not None and partition == int(location.partition) and _is_primary(ring, partition, here.id)
+        others = [node for node in ring.members(partition) if not is_primary or here is None or node.id != here.id]
+        is_reclaimable = self._is_reclaimable(database, state, before)
+        handoffs = _others(ring.handoffs(partition), here) if is_primary and not is_reclaimable else iter(())
+        statuses = []
         for node in others:
             place = Place(node, partition, location.hash)
             is_far = here is not None and here.region != node.region
             report = self.sender.send(
-                database, state, place, is_handoff=not is_home, may_create=not is_over, is_far=is_far
+                database, state, place, is_handoff=not is_primary, may_create=not is_reclaimable, is_far=is_far
             )
-            fates.append(report.fate)
+            statuses.append(report.fate)
             if report.stamp != UNSETTLED:
                 stamps.append((node, report.stamp))
             self._count(report, place, counts)
             if report.fate is Fate.UNMOUNTED:
-                self._send_to_stand_in(database, state, stand_ins, place, counts)
-        counts["equal"] += is_home and len(stamps) == len(others)
-        is_reclaimed = is_over and may_reclaim(fates, len(others))
-        is_handed_back = not is_home and may_remove_handoff(fates, len(others), self.options.handoff_delete)
+                self._send_to_handoff(database, state, handoffs, place, counts)
+        counts["equal"] += is_primary and len(stamps) == len(others)
+        is_reclaimed = is_reclaimable and may_reclaim(statuses, len(others))
+        is_handed_back = not is_primary and may_remove_handoff(statuses, len(others), self.options.handoff_delete)
         if is_reclaimed or is_handed_back:
-            # Only as it was when the others were asked: what they told us, or a client, since then keeps it.
+            # Any change since the exchange began, by a peer or by a client, prevents the removal.
             counts["remove"] += remove_unchanged(database, state.fingerprint)
 
-    def _send_to_stand_in(
-        self, database: Database, state: LocalState, stand_ins: Iterator[Node], place: Place, counts: Counter[str]
+    def _send_to_handoff(
+        self, database: Database, state: LocalState, handoffs: Iterator[Node], place: Place, counts: Counter[str]
     ) -> None:
-        for node in islice(stand_ins, STAND_INS_MAX):
-            stand_in = replace(place, node=node)
-            self._count(self.sender.send(database, state, stand_in), stand_in, counts)
+        for node in islice(handoffs, STAND_INS_MAX):
+            handoff = replace(place, node=node)
+            self._count(self.sender.send(database, state, handoff), handoff, counts)
 
     def _count(self, report: Report, place: Place, counts: Counter[str]) -> None:
         counts["rows"] += report.rows
@@ -430,8 +469,8 @@ class DatabaseReplicator:
         else:
             counts["success"] += 1
 
-    def _is_over(self, database: Database, state: LocalState, before: Timestamp) -> bool:
-        """Whether it was deleted so long ago that it may be forgotten."""
+    def _is_reclaimable(self, database: Database, state: LocalState, before: Timestamp) -> bool:
+        """Returns whether the database was deleted so long ago that it may be reclaimed."""
         if not state.is_deleted or not "0" < state.delete_timestamp < before.internal:
             return False
         datadir = database.location.datadir
@@ -440,11 +479,11 @@ class DatabaseReplicator:
             fresh=False,
         )
 
-    def _long_ago(self) -> Timestamp:
+    def _reclaim_cutoff(self) -> Timestamp:
         return Cutoffs.of(self.clock.now(), self.options.reclaim_age_s).deleted
 
 
-def _is_home(ring: Ring, partition: int, device_id: int) -> bool:
+def _is_primary(ring: Ring, partition: int, device_id: int) -> bool:
     if partition >= ring.partition_count:
         return False
     return any(node.id == device_id for node in ring.members(partition))

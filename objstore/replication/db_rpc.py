@@ -1,7 +1,8 @@
-"""The receiving side of database replication: wire/replicate_database.py.
+"""The receiving side of database replication (wire/replicate_database.py). Account and container servers call
+replicate().
 
-Arguments are checked before anything is touched: a replica must not store what it can never read again (400 where
-Swift fails with 500). Account and container servers call replicate(). See doc/formats/databases.md.
+Arguments are validated before anything is changed, because a replica must not store data that it cannot read again.
+Invalid arguments get 400, where Swift fails with 500. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -41,10 +42,10 @@ from objstore.wire import shard_range, stamps
 from objstore.wire.replicate_database import Piece
 
 BODY_BYTES_MAX = 256 * 1024 * 1024
-"""One REPLICATE body: 8,000 rows of merge_items at the longest names stay far below."""
+"""The limit for one REPLICATE body. A merge_items request of 8,000 rows with the longest names stays far below it."""
 
 _MERGED_AT_A_TIME = 1000
-"""Rows for which Python alone works before SQLite does, with the interpreter's lock."""
+"""The number of rows that are prepared in Python, under the interpreter's lock, before SQLite runs."""
 
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
 
@@ -54,8 +55,11 @@ Operation = Callable[[Database, list[Any], Timestamp], Response]
 def replicate(
     databases: Databases, devices: Devices, clock: Clock, request: Request, secrets: HashSecrets, reserve: Reserve
 ) -> Response:
-    """Answer one REPLICATE request. secrets: an installed file must be of the names its place is for. reserve: space
-    that uploads may not take. Raises DeviceUnavailable, BadRequest and what the brokers raise."""
+    """Serves one REPLICATE request. Raises DeviceUnavailable, BadRequest and the errors of the brokers.
+
+    secrets: Used to verify that a received file belongs to the account or container that its path stands for.
+    reserve: The free space that uploads must leave.
+    """
     if stamps.is_question(request.header):
         return agreements.answer(
             request, partial(_stamps, databases, devices, clock, request.backend_path(2, 2).device)
@@ -75,10 +79,10 @@ def replicate(
     check = partial(databases.threads.check, device_path)
     if name in _INSTALLERS:
         with disk_errors(device):
-            unless_stalled(partial(_check_arrived, database, arguments, secrets), check)
+            unless_stalled(partial(_check_received, database, arguments, secrets), check)
     stamp = None
     if stamps.is_wanted(request.header):
-        # From before: of a change that comes while we look, the next question shall show that it came.
+        # Read the token first, so that the next token check reveals any change made during this request.
         (stamp,) = _stamps(databases, devices, clock, device, (int(partition),))
     try:
         with disk_errors(device):
@@ -103,7 +107,7 @@ def _sync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     datadir = database.location.datadir
     if database.read(lambda connection: replica.is_behind(connection, datadir, remote)):
         database.write(lambda connection: replica.take_over(connection, datadir, remote, now.internal))
-        _settle_links(database)
+        _update_sync_link(database)
     reply = database.read(lambda connection: replica.sync_reply(connection, datadir, remote.id, state))
     return Response(HTTPStatus.OK, {"content-type": "text/html; charset=UTF-8"}, json.dumps(reply).encode())
 
@@ -118,7 +122,7 @@ def _merge_items(database: Database, arguments: list[Any], now: Timestamp) -> Re
     merge: Callable[[Any, Any], None] = merge_container_rows if is_account else merge_object_rows
 
     def change(connection: Any) -> None:
-        # Those beside each other in the index together: each of its pages is looked for once.
+        # Merge in index order, so that each page of the index is visited once.
         in_order = sorted(rows, key=attrgetter("name"))
         for start in range(0, len(rows), _MERGED_AT_A_TIME):
             merge(connection, in_order[start : start + _MERGED_AT_A_TIME])
@@ -143,18 +147,18 @@ def _merge_syncs(database: Database, arguments: list[Any], now: Timestamp) -> Re
 
 
 def _complete_rsync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
-    arrived, final_name = _arrived(database, arguments)
-    if not replica.install(database, arrived, final_name):
+    received, final_name = _received_file(database, arguments)
+    if not replica.install(database, received, final_name):
         return _missing()
-    _settle_links(database)
+    _update_sync_link(database)
     return plain(HTTPStatus.NO_CONTENT)
 
 
 def _rsync_then_merge(database: Database, arguments: list[Any], now: Timestamp) -> Response:
-    arrived, _ = _arrived(database, arguments)
-    if not replica.install_merged(database, arrived, now.internal):
+    received, _ = _received_file(database, arguments)
+    if not replica.install_merged(database, received, now.internal):
         return _missing()
-    _settle_links(database)
+    _update_sync_link(database)
     return plain(HTTPStatus.NO_CONTENT)
 
 
@@ -173,8 +177,8 @@ def _get_shard_ranges(database: Database, arguments: list[Any], now: Timestamp) 
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, body)
 
 
-def _settle_links(database: Database) -> None:
-    """A replica learns here that its container is synced, or no longer is."""
+def _update_sync_link(database: Database) -> None:
+    """Updates the container sync link, because replication may have enabled or disabled container sync."""
     if database.location.datadir != ACCOUNTS:
         ContainerBroker(database).settle_sync_link()
 
@@ -193,7 +197,7 @@ _CONTAINERS_ONLY = frozenset({"merge_shard_ranges", "get_shard_ranges"})
 
 
 def _path(request: Request) -> tuple[str, str, str]:
-    """The path is /device/partition/hash; the hash is no account, but stands where one would."""
+    """Parses the path /device/partition/hash, in which the hash takes the position of the account."""
     path = request.backend_path(3, 3)
     assert path.account is not None
     return path.device, path.partition, text_of(path.account)
@@ -214,8 +218,9 @@ def _remote_state(arguments: list[Any]) -> wire.State:
         raise BadRequest(f"Invalid sync: {error}") from None
 
 
-def _arrived(database: Database, arguments: list[Any]) -> tuple[str, str | None]:
-    """(path of the copied file, name it is to get). Names come from the network: nothing that leaves the directory."""
+def _received_file(database: Database, arguments: list[Any]) -> tuple[str, str | None]:
+    """Returns the path of the received file and its final name. Both come from the network, and must not leave their
+    directories."""
     if not 1 <= len(arguments) <= 2:
         raise BadRequest("expected the name of a file")
     name = wire.temporary_name(arguments[0])
@@ -226,9 +231,9 @@ def _arrived(database: Database, arguments: list[Any]) -> tuple[str, str | None]
     return f"{location.device_path}/tmp/{name}", final_name
 
 
-def _check_arrived(database: Database, arguments: list[Any], secrets: HashSecrets) -> None:
-    """Refuse, and remove, a file that is damaged or is the database of something else."""
-    path, _ = _arrived(database, arguments)
+def _check_received(database: Database, arguments: list[Any], secrets: HashSecrets) -> None:
+    """Rejects and removes a received file that is corrupt or belongs to another database."""
+    path, _ = _received_file(database, arguments)
     location, fs = database.location, database.shared.fs
 
     def check() -> str:
@@ -239,7 +244,7 @@ def _check_arrived(database: Database, arguments: list[Any], secrets: HashSecret
 
     problem = database.shared.threads.run(location.device_path, check) if database.look(os.path.lexists, path) else ""
     if problem:
-        database.shared.logger.error("hash=%s file=%r reason=%r: file of a peer refused", location.hash, path, problem)
+        database.shared.logger.error("hash=%s file=%r reason=%r: rejected a peer's file", location.hash, path, problem)
         raise BadRequest(f"the file is refused: {problem}")
 
 

@@ -1,7 +1,6 @@
-"""Copying a database file into a peer's tmp/ with rsync, through the module its node serves.
-See doc/formats/databases.md.
+"""Transfer of a database file to a peer's tmp/ with rsync, through the module that the peer serves.
 
-rsync runs as a child process that a native thread waits for; it is never asked to use a shell or ssh.
+rsync runs as a child process, without a shell or ssh, and a native thread waits for it. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -21,8 +20,12 @@ _GRACE_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Rsync:
-    """module: a template (rsync_module.py). Seconds are whole, as rsync takes them. is_compressed: between regions.
-    cluster: the sender's cluster ID."""
+    """The options of rsync for databases. Timeouts are whole seconds, as rsync requires.
+
+    module: A template (rsync_module.py).
+    is_compressed: Whether transfers between regions are compressed.
+    cluster: The sender's cluster ID.
+    """
 
     module: str
     timeout_s: int = 60
@@ -31,7 +34,7 @@ class Rsync:
     cluster: str = ""
 
     def command(self, source: str, node: Node, name: str, *, is_far: bool = False) -> list[str]:
-        """is_far: in another region. Raises ValueError for a node whose module could not be one."""
+        """Returns the command. `is_far` means another region. Raises ValueError if the peer's module is invalid."""
         options = ["--quiet", "--no-motd", f"--timeout={self.timeout_s}", f"--contimeout={self.connect_timeout_s}"]
         options += ["--whole-file", "--times", *cluster_options(self.cluster)]
         if self.is_compressed and is_far:
@@ -39,23 +42,26 @@ class Rsync:
         return [PROGRAM, *options, "--", source, f"{module_of(self.module, node)}/{node.name}/tmp/{name}"]
 
     def push(self, command: list[str], cancelled: threading.Event | None = None) -> str:
-        """Run it and wait (blocks: for a native thread); "" when the file arrived, else what rsync said."""
+        """Runs the command until it ends or `cancelled` is set. Blocks, so it must run in a native thread.
+
+        Returns "" if the file has arrived, and the error otherwise.
+        """
         with tempfile.TemporaryFile() as errors:
             try:
-                # No pipes: reading them would need select(), which is green in this process, and this thread is not.
+                # Pipes would need select(), which is green in this process and unusable in a native thread.
                 child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=errors)
             except OSError as error:
                 return str(error)
             code = exit_code(child, _wait_s(self.timeout_s, self.connect_timeout_s), cancelled)
             if code is None:
-                return CANCELLED if cancelled is not None and cancelled.is_set() else "not done in time"
+                return CANCELLED if cancelled is not None and cancelled.is_set() else "rsync timed out"
             if code == 0:
                 return ""
             errors.seek(0)
-            said = errors.read(_ERROR_BYTES_MAX).decode(errors="replace").strip()
-            return f"exit code {code}: {said}"
+            message = errors.read(_ERROR_BYTES_MAX).decode(errors="replace").strip()
+            return f"exit code {code}: {message}"
 
 
 def _wait_s(timeout_s: int, connect_timeout_s: int) -> float:
-    """rsync's own timeout is one of silence; a transfer that goes on may take this long in all."""
+    """Returns the limit for a whole transfer. rsync's own timeout limits only inactivity."""
     return connect_timeout_s + max(timeout_s, 1) * 60 + _GRACE_S

@@ -1,13 +1,13 @@
-"""Bringing one replica of a database up to ours: the sending side of database replication.
+"""The sending side of database replication, which brings one remote replica up to date.
 
-    sync ─┬─ 404: the whole file (complete_rsync); a peer that takes none gets an empty database and then rows
-          └─ 200: what is newer of the peer's state is taken over; shard ranges go both ways; then
+    sync ─┬─ 404: the whole file (complete_rsync); a peer that refuses files gets an empty database and then rows
+          └─ 200: the peer's newer state is merged locally; shard ranges are exchanged; then
                 equal, or all merged      nothing
                 far behind                the whole file (rsync_then_merge)
-                else                      merge_items …, merge_syncs; we note how far we pushed
+                otherwise                 merge_items …, merge_syncs; the outgoing sync point is recorded
 
-Both sides do this to each other, so that after a round each has the rows of both. Every step may be repeated, and cut
-off after any other: a point is raised only after its rows are durable at the peer. See doc/formats/databases.md.
+Each replica does this for the others, so after a round all have the same rows. Every step can be repeated or
+interrupted, because a sync point is raised only after its rows are durable on the peer. See doc/formats/databases.md.
 """
 
 from __future__ import annotations
@@ -32,17 +32,24 @@ from objstore.replication.db_plan import Fate, InSync, SendFile, SendRows, Side,
 from objstore.runtime.clock import Clock
 from objstore.wire.request import of_policy
 
+_REMOVED = "the peer's database was removed during the exchange"
 _QUICK_S = 0.5
-"""A request of rows that took no longer may be followed by a larger one; else by one of half as many."""
+"""A merge_items request that takes less than this time may be followed by a larger one. Otherwise the size is
+halved."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """per_diff: rows of one merge_items. max_diffs: as many times that per peer and pass.
+    """The limits on the rows sent to one peer.
 
-    growth_max: a quick server of ours gets up to so many times per_diff at once. Names lie all over the index: the more
-    rows one transaction merges, the more of them share a page, which is written and synced once. A server that sends
-    rows itself has clients to answer while it reads them: it sends no more than per_diff."""
+    per_diff: The number of rows in one merge_items request.
+    max_diffs: The multiple of per_diff that one peer receives in one pass, at most.
+    growth_max: The multiple of per_diff that a fast objstore server receives in one request, at most.
+
+    Names are scattered over the index. In a larger transaction more of them share a page, which is written and synced
+    only once. A server that pushes rows itself must also serve clients while it reads them, so it sends no more than
+    per_diff.
+    """
 
     per_diff: int = 1000
     max_diffs: int = 100
@@ -51,9 +58,13 @@ class Limits:
 
 @dataclass(slots=True)
 class Report:
-    """What came of one peer. rows, files: sent. reason: why it failed, "" when it did not. stamp: of its copy of the
-    partition, where it had the same rows as we; else UNSETTLED. has_ranges_only: the peer is BEHIND only by rows
-    that go to shards and are not sent to replicas."""
+    """The result of an exchange with one peer.
+
+    rows, files: The numbers sent.
+    reason: The error, or "".
+    stamp: The change token of the peer's partition if the peer had the same rows, and UNSTABLE otherwise.
+    has_ranges_only: Whether the peer is BEHIND only by rows that go to shards and are not sent to replicas.
+    """
 
     fate: Fate
     rows: int = 0
@@ -81,17 +92,20 @@ class Sender:
         may_create: bool = True,
         is_far: bool = False,
     ) -> Report:
-        """Bring the peer up to `state` (of database, just read). is_handoff: what we noted to have pushed counts for
-        nothing, the peer itself must say what it has. may_create: whether a peer without the database gets one."""
-        talk = _Talk(self, database, state, place, is_handoff, is_far)
+        """Brings the peer up to `state`, which the caller has just read from the database.
+
+        is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
+        may_create: Whether to create the database on a peer that lacks it.
+        """
+        exchange = _Exchange(self, database, state, place, is_handoff, is_far)
         try:
-            return talk.run(may_create)
-        except DomainError as error:  # Of our own file: locked, full, or just quarantined.
-            return talk.failed(str(error))
+            return exchange.run(may_create)
+        except DomainError as error:  # The local file is locked, full or has just been quarantined.
+            return exchange.failed(str(error))
 
 
 @dataclass(slots=True)
-class _Talk:
+class _Exchange:
     """One exchange of one database with one peer."""
 
     sender: Sender
@@ -104,12 +118,12 @@ class _Talk:
     files: int = 0
 
     def run(self, may_create: bool) -> Report:
-        answer = self._sync()
-        if isinstance(answer, Missing):
+        response = self._sync()
+        if isinstance(response, Missing):
             return self._create() if may_create else self._report(Fate.ABSENT)
-        report = self._bring_up(answer)
-        if isinstance(answer, Replica) and report.fate is Fate.CONFIRMED and answer.state.hash == self.state.hash:
-            report.stamp = answer.stamp
+        report = self._update_peer(response)
+        if isinstance(response, Replica) and report.fate is Fate.CONFIRMED and response.state.hash == self.state.hash:
+            report.stamp = response.stamp
         return report
 
     def failed(self, reason: str, is_unmounted: bool = False) -> Report:
@@ -121,33 +135,33 @@ class _Talk:
     def _sync(self) -> Replica | Missing | NodeFailure:
         is_container = self.database.location.datadir == CONTAINERS
         with_policy = is_container and len(self.sender.policies) > 1
-        answer = self.sender.peers.sync(self.place, self.state.sync_arguments(with_policy), self.state.names)
-        if isinstance(answer, Replica) and is_container:
-            index = answer.state.policy_index
+        response = self.sender.peers.sync(self.place, self.state.sync_arguments(with_policy), self.state.names)
+        if isinstance(response, Replica) and is_container:
+            index = response.state.policy_index
             if index is None or self.sender.policies.by_index(index) is None:
-                return NodeFailure(f"it says storage policy {index}, which this cluster does not have")
-        return answer
+                return NodeFailure(f"the peer reports storage policy {index}, which this cluster does not have")
+        return response
 
     def _create(self) -> Report:
-        """A peer without the database."""
+        """Creates the database on a peer that lacks it."""
         files = self.database.files()
         if not files:
-            return self.failed("the database has gone meanwhile")
-        # While sharding the older file has the rows; the peer's own sharder makes the newer one.
+            return self.failed("the local database was removed during the exchange")
+        # During sharding the older file has the rows. The peer's own sharder creates the newer file.
         sender_id = self.state.id
         if len(files) > 1:
             sender_id = self.database.read(
                 lambda connection: outbound.local_state(connection, CONTAINERS).id, path=files[0], fresh=False
             )
-        answer = self._send_file(files[0], sender_id, is_merge=False)
-        if isinstance(answer, Done):
+        response = self._send_file(files[0], sender_id, is_merge=False)
+        if isinstance(response, Done):
             return self._report(Fate.BEHIND)
-        if isinstance(answer, NodeFailure) and answer.is_unmounted:
-            return self.failed(answer.reason, is_unmounted=True)
+        if isinstance(response, NodeFailure) and response.is_unmounted:
+            return self.failed(response.reason, is_unmounted=True)
         made = self.sender.peers.put(self.place, "/" + "/".join(filter(None, self.state.names)), self._put_headers())
         if isinstance(made, NodeFailure):
             return self.failed(made.reason, made.is_unmounted)
-        return self._bring_up(self._sync(), with_file=False)
+        return self._update_peer(self._sync(), with_file=False)
 
     def _put_headers(self) -> list[tuple[str, str]]:
         put = self.state.put_timestamp
@@ -157,39 +171,39 @@ class _Talk:
             headers.append(of_policy(self.state.policy_index))
         return headers
 
-    def _bring_up(self, answer: Replica | Missing | NodeFailure, with_file: bool = True) -> Report:
-        """A peer that has the database."""
-        if isinstance(answer, NodeFailure):
-            return self.failed(answer.reason, answer.is_unmounted)
-        if isinstance(answer, Missing):
+    def _update_peer(self, response: Replica | Missing | NodeFailure, with_file: bool = True) -> Report:
+        """Updates a peer that has the database, given its response to `sync`."""
+        if isinstance(response, NodeFailure):
+            return self.failed(response.reason, response.is_unmounted)
+        if isinstance(response, Missing):
             return self._report(Fate.ABSENT)
-        self._take_over(answer)
-        if self.state.shard_max_row >= 0 or answer.shard_max_row >= 0:
-            problem = self._exchange_ranges(answer)
+        self._merge_remote_state(response)
+        if self.state.shard_max_row >= 0 or response.shard_max_row >= 0:
+            problem = self._exchange_ranges(response)
             if problem:
                 return self.failed(problem)
             if not self._has_rows_for_replicas():
-                # What it has goes to its shards; a replica is whole when it knows their ranges.
+                # The rows go to the shards, so a replica is complete when it has the shard ranges.
                 has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
-                is_settled = not has_rows and len(self.database.files()) == 1
-                report = self._report(Fate.CONFIRMED if is_settled else Fate.BEHIND)
-                report.has_ranges_only = not is_settled
+                is_converged = not has_rows and len(self.database.files()) == 1
+                report = self._report(Fate.CONFIRMED if is_converged else Fate.BEHIND)
+                report.has_ranges_only = not is_converged
                 return report
-        return self._send(answer, with_file)
+        return self._send(response, with_file)
 
-    def _take_over(self, answer: Replica) -> None:
-        database, datadir, remote = self.database, self.database.location.datadir, answer.state
+    def _merge_remote_state(self, response: Replica) -> None:
+        database, datadir, remote = self.database, self.database.location.datadir, response.state
         if database.read(lambda connection: replica.is_behind(connection, datadir, remote), fresh=False):
             now = self.sender.clock.now().internal
             database.write(lambda connection: replica.take_over(connection, datadir, remote, now))
 
-    def _exchange_ranges(self, answer: Replica) -> str:
-        """Shard ranges both ways; the problem, or ""."""
+    def _exchange_ranges(self, response: Replica) -> str:
+        """Exchanges shard ranges in both directions. Returns the error, or ""."""
         peers, place = self.sender.peers, self.place
-        if answer.shard_max_row >= 0:
+        if response.shard_max_row >= 0:
             theirs = peers.shard_ranges(place)
             if not isinstance(theirs, list):
-                return theirs.reason if isinstance(theirs, NodeFailure) else "it has no shard ranges any more"
+                return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
             if theirs:
                 self.database.write(lambda connection: shards.merge_ranges(connection, theirs))
         ours = self.database.read(
@@ -198,7 +212,7 @@ class _Talk:
         if not ours:
             return ""
         reply = peers.merge_shard_ranges(place, ours, self.state.id)
-        return "" if isinstance(reply, Done) else getattr(reply, "reason", "it has gone meanwhile")
+        return "" if isinstance(reply, Done) else getattr(reply, "reason", _REMOVED)
 
     def _has_rows_for_replicas(self) -> bool:
         return self.database.read(
@@ -206,12 +220,12 @@ class _Talk:
             fresh=False,
         )
 
-    def _send(self, answer: Replica, with_file: bool) -> Report:
+    def _send(self, response: Replica, with_file: bool) -> Report:
         state, limits = self.state, self.sender.limits
-        ours, theirs = Side(state.max_row, state.hash), Side(answer.state.max_row, answer.state.hash)
-        # What we noted to have pushed is worth a look only where the rows differ.
-        pushed = -1 if self.is_handoff or ours.hash == theirs.hash else self._pushed(answer.state.id)
-        todo = plan(ours, theirs, answer.point, pushed, per_diff=limits.per_diff, max_diffs=limits.max_diffs)
+        ours, theirs = Side(state.max_row, state.hash), Side(response.state.max_row, response.state.hash)
+        # The outgoing sync point is needed only if the rows differ.
+        pushed = -1 if self.is_handoff or ours.hash == theirs.hash else self._pushed(response.state.id)
+        todo = plan(ours, theirs, response.point, pushed, per_diff=limits.per_diff, max_diffs=limits.max_diffs)
         if isinstance(todo, InSync):
             return self._report(Fate.CONFIRMED)
         if isinstance(todo, SendFile):
@@ -220,35 +234,35 @@ class _Talk:
                 sent = self._send_file(current, state.id, is_merge=True)
                 if isinstance(sent, Done):
                     return self._report(Fate.BEHIND)
-            after = max(answer.point, pushed)
+            after = max(response.point, pushed)
             todo = SendRows(after if after <= state.max_row else -1, limits.per_diff * limits.max_diffs)
-        return self._send_rows(answer, todo)
+        return self._send_rows(response, todo)
 
-    def _send_rows(self, answer: Replica, todo: SendRows) -> Report:
+    def _send_rows(self, response: Replica, todo: SendRows) -> Report:
         peers, clock, least = self.sender.peers, self.sender.clock, self.sender.limits.per_diff
-        after, sent, at_once = todo.after, 0, least
+        after, sent, batch_rows = todo.after, 0, least
         while after < self.state.max_row:
             if sent >= todo.count_max:
                 return self._report(Fate.BEHIND)
-            rows = self._rows_after(after, min(at_once, todo.count_max - sent))
+            rows = self._rows_after(after, min(batch_rows, todo.count_max - sent))
             if not rows:
                 break
-            asked_s = clock.monotonic()
+            started_s = clock.monotonic()
             reply = peers.merge_items(self.place, rows, self.state.id)
-            is_quick = answer.is_ours and clock.monotonic() - asked_s < _QUICK_S
+            is_quick = response.is_ours and clock.monotonic() - started_s < _QUICK_S
             if is_quick:
-                at_once = min(at_once * 2, least * self.sender.limits.growth_max)
+                batch_rows = min(batch_rows * 2, least * self.sender.limits.growth_max)
             else:
-                at_once = max(at_once // 2, least)
+                batch_rows = max(batch_rows // 2, least)
             if not isinstance(reply, Done):
-                return self.failed(getattr(reply, "reason", "it has gone meanwhile"))
+                return self.failed(getattr(reply, "reason", _REMOVED))
             after, sent, self.rows = rows[-1]["ROWID"], sent + len(rows), self.rows + len(rows)
         points = [{"remote_id": remote_id, "sync_point": point} for remote_id, point in self.state.followed]
         reply = peers.merge_syncs(self.place, points)
         if not isinstance(reply, Done):
-            return self.failed(getattr(reply, "reason", "it has gone meanwhile"))
+            return self.failed(getattr(reply, "reason", _REMOVED))
         self.database.write(
-            lambda connection: raise_sync_points(connection, [(answer.state.id, self.state.max_row)], OUTGOING)
+            lambda connection: raise_sync_points(connection, [(response.state.id, self.state.max_row)], OUTGOING)
         )
         return self._report(Fate.CONFIRMED)
 
@@ -262,14 +276,14 @@ class _Talk:
         )
 
     def _send_file(self, path: str, sender_id: str, *, is_merge: bool) -> Done | Missing | NodeFailure:
-        answer = self.sender.files.send(
+        response = self.sender.files.send(
             self.database, path, sender_id, self.place, is_merge=is_merge, is_far=self.is_far
         )
-        if isinstance(answer, Done):
+        if isinstance(response, Done):
             self.files += 1
         else:
-            reason = answer.reason if isinstance(answer, NodeFailure) else "it did not take it"
+            reason = response.reason if isinstance(response, NodeFailure) else "the peer did not install the file"
             self.database.shared.logger.warning(
                 "peer=%s file=%r problem=%r: whole database not sent", self.place, os.path.basename(path), reason
             )
-        return answer
+        return response

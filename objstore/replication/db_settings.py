@@ -1,5 +1,5 @@
-"""[account-replicator] and [container-replicator]: Swift's option names, and its defaults but where a doc says why
-not."""
+"""The settings of [account-replicator] and [container-replicator]. Names are Swift's, as are the defaults unless
+noted."""
 
 from __future__ import annotations
 
@@ -33,25 +33,33 @@ class DatabaseReplicatorSettings(DaemonSettings):
     }
 
     interval: float = setting("30", decimal(0), "Seconds from the start of one pass to the start of the next.")
-    concurrency: int = setting("8", number(1, 1024), "Databases that are replicated at once.")
-    databases_per_second: float = setting("50", decimal(0), "Databases looked at a second, at most; 0: no limit.")
+    concurrency: int = setting("8", number(1, 1024), "Number of databases that are replicated concurrently.")
+    databases_per_second: float = setting("50", decimal(0), "Maximum databases checked per second. 0 means no limit.")
     per_diff: int = setting(
-        "1000", number(1, 100_000), "Rows sent in one request; four times as many to a quick server."
+        "1000", number(1, 100_000), "Rows per request. A fast objstore server receives up to eight times as many."
     )
-    max_diffs: int = setting("100", number(1), "Times per_diff: the rows that one replica gets in one pass, at most.")
+    max_diffs: int = setting(
+        "100", number(1), "One replica receives at most max_diffs times per_diff rows in one pass."
+    )
     node_timeout: float = setting("10", decimal(0.001), "Seconds to wait for another node's server.")
     conn_timeout: float = setting("0.5", decimal(0.001), "Seconds to connect to another node's server.")
     reclaim_age: float = setting(
-        "604800", decimal(0), "How long deleted things are remembered. The same on every node, or deletes come undone."
+        "604800",
+        decimal(0),
+        "Seconds for which deletions are remembered. It must be the same on every node, or deleted items can reappear.",
     )
     handoffs_only: bool = setting(
-        "no", boolean, "Only bring home what lies on handoffs: for a disk that is full. Back to no afterwards."
+        "no", boolean, "Replicate only databases on handoffs, to free a full drive. Set it back to no afterwards."
     )
     handoff_delete: int = setting(
-        "auto", handoff_delete, "Primaries that must have a handoff's database before it is removed; auto: all."
+        "auto",
+        handoff_delete,
+        "Number of primaries that must have a database before a handoff removes it. auto means all.",
     )
     rsync_compress: bool = setting("no", boolean, "Compress what rsync sends to other regions.", advanced=True)
-    rsync_io_timeout: int = setting("60", number(1), "Seconds of silence after which rsync gives up.", advanced=True)
+    rsync_io_timeout: int = setting(
+        "60", number(1), "Seconds of inactivity after which rsync times out.", advanced=True
+    )
 
     @property
     def rate(self) -> Rate:
@@ -59,20 +67,20 @@ class DatabaseReplicatorSettings(DaemonSettings):
 
 
 _MODULE_DOC = (
-    "Where rsync brings whole databases; fields: ip, port, replication_ip, replication_port, region, zone, device, "
-    "meta. Empty, or without rsync: they are sent in band."
+    "The rsync module that receives whole databases. It may use the fields ip, port, replication_ip, replication_port, "
+    "region, zone, device and meta. If it is empty or rsync is not installed, databases are uploaded over HTTP."
 )
 
 
 @dataclass(frozen=True)
 class AccountReplicatorSettings(DatabaseReplicatorSettings):
-    """Keeps the copies of account databases alike, and brings home what lies on handoffs."""
+    """Keeps the replicas of account databases in sync, and moves databases from handoffs to their primaries."""
 
     rsync_module: str = setting("{replication_ip}::account", module, _MODULE_DOC)
 
 
 @dataclass(frozen=True)
 class ContainerReplicatorSettings(DatabaseReplicatorSettings):
-    """Keeps the copies of container databases alike, and brings home what lies on handoffs."""
+    """Keeps the replicas of container databases in sync, and moves databases from handoffs to their primaries."""
 
     rsync_module: str = setting("{replication_ip}::container", module, _MODULE_DOC)

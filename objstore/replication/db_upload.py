@@ -1,8 +1,8 @@
-"""Receiving a database file in pieces (wire/replicate_database.py), into the device's tmp/: the in-band stand-in for
+"""Reception of a database file in pieces (wire/replicate_database.py) into the drive's tmp/, as an alternative to
 rsync.
 
-The file gets its place by complete_rsync or rsync_then_merge, like one that came by rsync, and is checked and synced
-then: here nothing is acknowledged that has to last. Ours, not Swift's: doc/decisions/0010.
+As after rsync, complete_rsync or rsync_then_merge then verifies, syncs and installs the file. The upload itself
+therefore promises no durability. Swift does not have this extension (doc/decisions/0010).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ PIECE_BYTES_MAX = 64 * 1024 * 1024
 
 
 def receive(databases: Databases, device_path: str, reserve: Reserve, piece: Piece, request: Request) -> Response:
-    """Raises BadRequest, BodyTooLarge, InsufficientStorage."""
+    """Stores one piece. Raises BadRequest, BodyTooLarge, DeviceUnavailable or InsufficientStorage."""
     data = request.body.read(PIECE_BYTES_MAX + 1)
     if len(data) > PIECE_BYTES_MAX:
         raise BodyTooLarge(PIECE_BYTES_MAX)
@@ -39,7 +39,7 @@ def receive(databases: Databases, device_path: str, reserve: Reserve, piece: Pie
 
 
 def _write(fs: Fs, directory: str, name: str, offset: int, data: bytes) -> None:
-    """In a native thread. A name that is a link, or something else than a file, is not followed."""
+    """Appends a piece, in a native thread. Symbolic links are not followed."""
     fs.make_directories(directory)
     path = f"{directory}/{name}"
     flags = os.O_WRONLY | os.O_NOFOLLOW | os.O_CLOEXEC

@@ -1,8 +1,8 @@
-"""The sending side of in-band replication: one SSYNC conversation with one node about some objects of a partition.
+"""The sending side of ssync: one session with one peer about some objects of a partition.
 
-What the peer says is checked before it is acted upon: it can only want what it was offered, once, and what it does not
-understand or let pass in time ends the conversation as a failure. Bodies are checked against their CRC32C on their way
-out, so that a damaged copy is never spread. See doc/formats/replication.md.
+The sender validates everything that the peer sends. The peer may request only objects that were offered, and each only
+once. A protocol error or a timeout ends the session as a failure. Bodies are verified against their CRC32C while they
+are sent, so that a corrupt replica is never propagated. See doc/formats/replication.md.
 """
 
 from __future__ import annotations
@@ -28,24 +28,24 @@ BLOCK_BYTES = 1 << 20
 
 
 class Source(Protocol):
-    """The files of the partition that is being sent."""
+    """The files of the partition that is being sent. All methods yield to other green threads while they wait."""
 
     def open(self, hash_hex: str) -> OpenReplica | None:
-        """None when the object has gone, or was found damaged and set aside. Waits green."""
+        """Opens an object. Returns None if it no longer exists, or was found corrupt and quarantined."""
 
     def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
-        """Of the body, at most BLOCK_BYTES; good until the next read. Waits green. Raises OSError."""
+        """Reads at most BLOCK_BYTES of the body. The result is valid until the next read. Raises OSError."""
 
     def close(self, opened: OpenReplica) -> None:
-        """Waits green."""
+        """Closes an object that open() returned."""
 
     def damaged(self, opened: OpenReplica) -> None:
-        """The body is not what was written: set the object aside. Waits green."""
+        """Quarantines an object whose body is corrupt."""
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """The partition that a conversation is about."""
+    """The partition that a session covers."""
 
     policy_index: int
     partition: str
@@ -53,8 +53,13 @@ class Subject:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """in_sync: hashes of offers that the peer did not want: it has them, or newer. sent: how many were sent to it.
-    failure: why the conversation did not come to its end; then what was sent may or may not be there."""
+    """The result of a session.
+
+    in_sync: The hashes of the offered objects that the peer did not request, because it has the same or a newer
+    version.
+    sent: The number of objects sent.
+    failure: The reason if the session did not complete. The peer then may or may not have stored what was sent.
+    """
 
     in_sync: frozenset[str] = frozenset()
     sent: int = 0
@@ -63,12 +68,16 @@ class Outcome:
 
 
 class DamagedOnTheWay(Exception):
-    """The body is not what its metadata says."""
+    """The body does not match its metadata."""
 
 
 @dataclass(frozen=True, slots=True)
 class InBandSender:
-    """timeout_s: for every wait for the peer; confirm_timeout_s: where it opens and syncs files before it answers."""
+    """A client for ssync sessions.
+
+    timeout_s: The timeout of each wait for the peer.
+    confirm_timeout_s: The timeout in confirming sessions, in which the peer opens and syncs files before it responds.
+    """
 
     caller: Caller
     timeout_s: float
@@ -85,8 +94,11 @@ class InBandSender:
         is_urgent: bool = False,
         sends: bool = True,
     ) -> Outcome:
-        """Offer objects and send what is wanted of them; with sends=False only ask. is_confirming, is_urgent: see
-        wire.ssync.Purpose. Never raises for what the peer does."""
+        """Offers objects to a peer, and sends those that it requests. Errors of the peer are returned, never raised.
+
+        is_confirming, is_urgent: See wire.ssync.Purpose.
+        sends: If False, the objects are offered but not sent.
+        """
         headers = [
             of_policy(subject.policy_index),
             *Purpose(is_confirming, is_urgent).headers(),
@@ -99,74 +111,74 @@ class InBandSender:
         if isinstance(found, NodeFailure):
             return Outcome(failure=found)
         try:
-            return _converse(node, found, replicas, source if sends else None)
+            return _run_session(node, found, replicas, source if sends else None)
         finally:
             found.close()
 
 
-def _converse(node: Node, dialogue: Dialogue, replicas: Sequence[Replica], source: Source | None) -> Outcome:
+def _run_session(node: Node, session: Dialogue, replicas: Sequence[Replica], source: Source | None) -> Outcome:
     in_sync: frozenset[str] = frozenset()
     sent = 0
     try:
-        wanted = _ask(dialogue, replicas)
+        wanted = _offer(session, replicas)
         in_sync = frozenset(replica.hash_hex for replica in replicas if replica.hash_hex not in wanted)
-        dialogue.send(ssync.encode(ssync.UPDATES_START))
+        session.send(ssync.encode(ssync.UPDATES_START))
         for each in wanted.values() if source is not None else ():
             assert source is not None
-            sent += _send(dialogue, each, source)
-        dialogue.send(ssync.encode(ssync.UPDATES_END))
-        _expect(dialogue, ssync.UPDATES_START)
-        _expect(dialogue, ssync.UPDATES_END)
-        dialogue.end()
+            sent += _send(session, each, source)
+        session.send(ssync.encode(ssync.UPDATES_END))
+        _expect(session, ssync.UPDATES_START)
+        _expect(session, ssync.UPDATES_END)
+        session.end()
     except BadLine as error:
         return Outcome(failure=NodeFailure.of_lie(node, str(error)))
     except (PeerError, OSError, DeviceUnavailable, DamagedOnTheWay, ssync.LineBreak) as error:
-        return Outcome(in_sync, sent, dialogue.sent, NodeFailure.of_error(node, error))
-    return Outcome(in_sync, sent, dialogue.sent)
+        return Outcome(in_sync, sent, session.sent, NodeFailure.of_error(node, error))
+    return Outcome(in_sync, sent, session.sent)
 
 
-def _ask(dialogue: Dialogue, replicas: Sequence[Replica]) -> Mapping[str, Wanted]:
-    """Offer these objects; by hash, what the peer wants of them. Raises BadLine, PeerError."""
+def _offer(session: Dialogue, replicas: Sequence[Replica]) -> Mapping[str, Wanted]:
+    """Offers objects, and returns the peer's requests by hash. Raises BadLine or PeerError."""
     offered = {replica.hash_hex for replica in replicas}
     offers = [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
-    dialogue.send(ssync.encode(ssync.MISSING_START, *offers, ssync.MISSING_END))
-    _expect(dialogue, ssync.MISSING_START)
+    session.send(ssync.encode(ssync.MISSING_START, *offers, ssync.MISSING_END))
+    _expect(session, ssync.MISSING_START)
     wanted: dict[str, Wanted] = {}
     empty_lines = 0
-    while (line := dialogue.read_line()) != ssync.MISSING_END:
+    while (line := session.read_line()) != ssync.MISSING_END:
         if not line and empty_lines == 0:
-            empty_lines = 1  # What some say when nothing is wanted.
+            empty_lines = 1  # Some servers send an empty line if they request nothing.
             continue
         _check_error(line)
         each = Wanted.parse(line)
         if each.hash_hex not in offered or each.hash_hex in wanted:
-            raise BadLine(f"wants {each.hash_hex}, which was not offered, or wants it twice")
+            raise BadLine(f"the peer requested {each.hash_hex}, which was not offered or was already requested")
         wanted[each.hash_hex] = each
     return wanted
 
 
-def _send(dialogue: Dialogue, wanted: Wanted, source: Source) -> int:
-    """One object, as it is now; 1, or 0 when there is nothing to send any more."""
+def _send(session: Dialogue, wanted: Wanted, source: Source) -> int:
+    """Sends the current version of one object. Returns 1, or 0 if the object no longer exists."""
     opened = source.open(wanted.hash_hex)
     if opened is None:
         return 0
     try:
         if opened.data is None:
-            dialogue.send(encode_head("DELETE", opened.name, {"x-timestamp": opened.times.data.internal}))
+            session.send(encode_head("DELETE", opened.name, {"x-timestamp": opened.times.data.internal}))
             return 1
         if wanted.data:
             headers = {**opened.data, "x-timestamp": opened.times.data.internal, CONTENT_LENGTH: str(opened.size)}
-            dialogue.send(encode_head("PUT", opened.name, headers))
-            _send_body(dialogue, opened, source)
+            session.send(encode_head("PUT", opened.name, headers))
+            _send_body(session, opened, source)
         if wanted.meta and opened.meta is not None and opened.times.meta is not None:
             headers = {**opened.meta, "x-timestamp": opened.times.meta.internal}
-            dialogue.send(encode_head("POST", opened.name, headers))
+            session.send(encode_head("POST", opened.name, headers))
         return 1
     finally:
         source.close(opened)
 
 
-def _send_body(dialogue: Dialogue, opened: OpenReplica, source: Source) -> None:
+def _send_body(session: Dialogue, opened: OpenReplica, source: Source) -> None:
     assert opened.data is not None, "there is a body"
     stated, crc = parse_crc(opened.data.get(CRC_HEADER)), EMPTY
     offset = 0
@@ -174,19 +186,19 @@ def _send_body(dialogue: Dialogue, opened: OpenReplica, source: Source) -> None:
         data = source.read(opened, min(BLOCK_BYTES, opened.size - offset), offset)
         if not data:
             source.damaged(opened)
-            raise DamagedOnTheWay(f"{opened.name!r}: its body ends {opened.size - offset} bytes early")
+            raise DamagedOnTheWay(f"{opened.name!r}: the body ends {opened.size - offset} bytes early")
         offset += len(data)
         crc = crc32c(data, crc)
         if offset == opened.size and stated is not None and crc != stated:
-            source.damaged(opened)  # The last block is withheld, so the peer keeps nothing of it.
-            raise DamagedOnTheWay(f"{opened.name!r}: CRC32C of the body is {crc:08x}, its metadata says {stated:08x}")
-        dialogue.send(data)
+            source.damaged(opened)  # The last block is withheld, so the peer discards the object.
+            raise DamagedOnTheWay(f"{opened.name!r}: CRC32C of the body is {crc:08x}, expected {stated:08x}")
+        session.send(data)
 
 
-def _expect(dialogue: Dialogue, expected: str) -> None:
-    line = dialogue.read_line()
-    if not line:  # The answer begins with an empty line.
-        line = dialogue.read_line()
+def _expect(session: Dialogue, expected: str) -> None:
+    line = session.read_line()
+    if not line:  # The response begins with an empty line.
+        line = session.read_line()
     if line != expected:
         _check_error(line)
         raise BadLine(f"expected {expected}, got {line[:80]!r}")
@@ -194,4 +206,4 @@ def _expect(dialogue: Dialogue, expected: str) -> None:
 
 def _check_error(line: str) -> None:
     if line.startswith(ssync.ERROR):
-        raise BadResponse(f"it says {line[:200]!r}")
+        raise BadResponse(f"the peer reported {line[:200]!r}")

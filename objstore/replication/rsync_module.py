@@ -1,8 +1,8 @@
-"""Which module of which rsync daemon holds a node's devices: the template rsync_module of every replicator.
+"""The rsync_module template of every replicator, which names the rsync daemon and module that hold a peer's drives.
 
-Fields: ip port replication_ip replication_port region zone device meta; addresses of IPv6 come in brackets. A template
-names a daemon, HOST::MODULE or rsync://HOST[:PORT]/MODULE; what rsync would take for a local directory, or for a host
-to be reached by ssh, is refused. See doc/formats/replication.md.
+The fields are ip, port, replication_ip, replication_port, region, zone, device and meta. IPv6 addresses are put in
+brackets. A template must name a daemon, as HOST::MODULE or rsync://HOST[:PORT]/MODULE. Anything that rsync would treat
+as a local directory or an ssh host is refused. See doc/formats/replication.md.
 """
 
 from __future__ import annotations
@@ -23,8 +23,11 @@ _FIELDS = ("ip", "port", "replication_ip", "replication_port", "region", "zone",
 
 
 def module_of(template: str, node: Node) -> str:
-    """Where a node's devices are, without a slash at the end. Raises ValueError when that is not a module of a daemon:
-    fields come from the ring, and what a ring says must not become an option or a command."""
+    """Returns the module that holds a peer's drives, without a trailing slash.
+
+    Raises ValueError if the result is not a module of a daemon. The fields come from the ring, whose content must never
+    become an option or a command.
+    """
     device = node.device
     module = template.format(
         ip=_bracketed(device.ip),
@@ -42,7 +45,7 @@ def module_of(template: str, node: Node) -> str:
 
 
 def checked_module(template: str) -> str:
-    """A template of the settings. Raises ValueError."""
+    """Validates and returns a template from the settings. Raises ValueError."""
     try:
         sample = template.format(**dict.fromkeys(_FIELDS, "1"))
     except (KeyError, IndexError, AttributeError) as error:
@@ -53,7 +56,7 @@ def checked_module(template: str) -> str:
 
 
 def cluster_options(cluster: str) -> list[str]:
-    """The options of rsync that name the sender's cluster ID; none for ""."""
+    """Returns the rsync options that carry the sender's cluster ID, or none if the ID is ""."""
     return [f"{CLUSTER_OPTION}{cluster}"] if cluster else []
 
 

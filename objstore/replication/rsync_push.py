@@ -1,9 +1,11 @@
-"""Pushing suffix directories of a partition with rsync, through the module that the other node's rsync daemon serves.
+"""Transfer of a partition's suffix directories with rsync, to the module that the peer's rsync daemon serves.
 
-Files are never overwritten (--ignore-existing: a name says its content) and never deleted; extended attributes travel;
-the side files of large metadata sort first, so that they are there before their owners (doc/decisions/0004). rsync
-syncs nothing: nobody may remove a copy because rsync ended well (object/passes/replicate.py asks the node afterwards).
-See doc/formats/replication.md. rsync runs as a child process that a native thread waits for; no shell, no ssh.
+Files are never deleted, and never overwritten (--ignore-existing), because a file's name determines its content.
+Extended attributes are copied. The side files of large metadata sort first, so that they arrive before their data files
+(doc/decisions/0004). rsync does not sync files to disk, so its success never justifies removing a replica.
+object/passes/replicate.py requests a confirmation from the peer first. See doc/formats/replication.md.
+
+rsync runs as a child process, without a shell or ssh, and a native thread waits for it.
 """
 
 from __future__ import annotations
@@ -23,21 +25,26 @@ from objstore.storage.hashes import is_suffix
 from objstore.storage.partitions import is_partition
 
 TEMPORARY_PATTERN = ".*." + "[0-9a-zA-Z]" * 6
-"""Names of rsync's own temporary files: those that an interrupted push left here must not travel."""
+"""The names of rsync's temporary files. Those that an interrupted transfer has left here must not be sent."""
 _OUTPUT_BYTES_MAX = 1 << 20
 _NO_DAEMON = frozenset({5, 10, 35})
-"""Exit codes of rsync: no conversation could be begun (no such module), no connection, no connection in time."""
+"""rsync's exit codes for a failed handshake (an unknown module), a failed connection and a connection timeout."""
 _BUSY = "@ERROR: max connections"
-"""What an rsync daemon with no connection left (`max connections`) says; its exit code is that of an unknown module."""
+"""The message of an rsync daemon that has reached `max connections`. The exit code is the same as for an unknown
+module."""
 _VANISHED = 24
-"""Files went away while rsync looked: they were superseded, and what superseded them is sent by the next pass."""
+"""The exit code for source files that vanished. Newer files superseded them, and the next pass sends those."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pushed:
-    """file_count: files that were sent. failure: "" when everything arrived. has_no_daemon: the other node serves no
-    such module, so that trying it for other partitions is of no use now. is_busy: it does, but not for one more at the
-    moment."""
+    """The result of an rsync run.
+
+    file_count: The number of files sent.
+    failure: The error, or "" if everything arrived.
+    has_no_daemon: Whether the peer does not serve the module, so that other partitions need not try it now.
+    is_busy: Whether the peer serves the module but has no free connection.
+    """
 
     file_count: int = 0
     failure: str = ""
@@ -47,8 +54,15 @@ class Pushed:
 
 @dataclass(frozen=True, slots=True)
 class RsyncPush:
-    """module: a template (rsync_module.py). timeout_s: of a whole push; io_timeout_s: of silence. bandwidth_kb_s: 0 is
-    unlimited. is_compressed: between regions. cluster: the sender's cluster ID."""
+    """The options of rsync for objects.
+
+    module: A template (rsync_module.py).
+    timeout_s: The limit for a whole transfer.
+    io_timeout_s: The limit for inactivity.
+    bandwidth_kb_s: The bandwidth limit. 0 means none.
+    is_compressed: Whether transfers between regions are compressed.
+    cluster: The sender's cluster ID.
+    """
 
     module: str
     timeout_s: float = 900.0
@@ -60,9 +74,9 @@ class RsyncPush:
     def command(
         self, node: Node, policy_index: int, partition: str, suffixes: Sequence[str], *, is_far: bool = False
     ) -> list[str]:
-        """What to run in the partition's directory. is_far: the node is in another region. Raises ValueError."""
+        """Returns the command to run in the partition's directory. `is_far` means another region. Raises ValueError."""
         if not is_safe_name(node.name) or not is_partition(partition) or not all(map(is_suffix, suffixes)):
-            raise ValueError(f"{node.name!r}/{partition!r}: not a device, a partition and suffixes")
+            raise ValueError(f"{node.name!r}/{partition!r}: invalid drive name, partition or suffix")
         options = ["--recursive", "--whole-file", "--human-readable", "--xattrs", "--itemize-changes"]
         options += ["--ignore-existing", f"--timeout={self.io_timeout_s}", f"--contimeout={self.io_timeout_s}"]
         options += [f"--bwlimit={self.bandwidth_kb_s}", f"--exclude={TEMPORARY_PATTERN}"]
@@ -74,10 +88,13 @@ class RsyncPush:
         return [PROGRAM, *options, "--", *sorted(suffixes), target]
 
     def run(self, command: list[str], partition_path: str, cancelled: threading.Event | None = None) -> Pushed:
-        """Run a command and wait; blocks: for a native thread. Raises nothing that rsync or the peer does."""
+        """Runs a command until it ends or `cancelled` is set. Blocks, so it must run in a native thread.
+
+        Errors of rsync and of the peer are returned, never raised.
+        """
         with tempfile.TemporaryFile() as output:
             try:
-                # No pipes: reading them would need select(), which is green in this process, and this thread is not.
+                # Pipes would need select(), which is green in this process and unusable in a native thread.
                 child = subprocess.Popen(
                     command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, cwd=partition_path
                 )
@@ -87,15 +104,15 @@ class RsyncPush:
             if code is None and cancelled is not None and cancelled.is_set():
                 return Pushed(failure=CANCELLED)
             if code is None:
-                return Pushed(failure=f"rsync was not done within {self.timeout_s:g} s (rsync_timeout)")
+                return Pushed(failure=f"rsync did not finish within {self.timeout_s:g} s (rsync_timeout)")
             output.seek(0)
             lines = output.read(_OUTPUT_BYTES_MAX).decode("utf-8", "replace").splitlines()
         sent = sum(line.startswith("<f") for line in lines)
         if code in (0, _VANISHED):
             return Pushed(sent)
         if refusal := next((line for line in lines if REFUSAL in line), None):
-            # In-band replication checks the identity again, and works if only the rsync port is in the wrong hands.
+            # ssync checks the identity again, and works if only the rsync port belongs to another cluster.
             return Pushed(sent, refusal[:300], has_no_daemon=True)
-        said = "; ".join(line for line in lines if line and not line.startswith(("<f", "cd", ".d")))
+        message = "; ".join(line for line in lines if line and not line.startswith(("<f", "cd", ".d")))
         is_busy = code in _NO_DAEMON and any(line.startswith(_BUSY) for line in lines)
-        return Pushed(sent, f"rsync ended with {code}: {said[:300]}", code in _NO_DAEMON and not is_busy, is_busy)
+        return Pushed(sent, f"rsync ended with {code}: {message[:300]}", code in _NO_DAEMON and not is_busy, is_busy)

@@ -84,4 +84,4 @@ def test_an_auditor_whose_place_is_damaged_begins_anew(cluster):
     cluster.start_node(node)
     aside = cluster.device_path(node) / "quarantined" / "objects" / disks.digest("o").hex()
     until(aside.is_dir, "the damaged copy is in quarantine", PATIENCE_S)
-    until(lambda: "begins anew" in cluster.logs(), "the damaged state was said", PATIENCE_S)
+    until(lambda: "the audit restarts" in cluster.logs(), "the damaged state was said", PATIENCE_S)

@@ -1,1 +1,1 @@
-"""One file per verb family of the object server."""
+"""The request handlers of the object server, with one module for each family of methods."""

@@ -1,7 +1,7 @@
-"""BATCH: the handlers of the ordinary verbs, several times by one request (wire/batch).
+"""The BATCH handler, which runs several ordinary requests from one HTTP request (wire/batch.py).
 
-What costs a server most of a HEAD or of a tombstone is the request around it. They are under way together: what DELETEs
-wait for is the disk, which syncs several files as fast as one.
+Most of the cost of a HEAD or a DELETE is the HTTP request around it. The items run concurrently, because DELETEs wait
+for the drive, which syncs several files as fast as one.
 """
 
 from __future__ import annotations
@@ -21,31 +21,34 @@ from objstore.wire.batch import QUESTION_BYTES, Answered, Item, answer, parse_qu
 
 _NOT_SHARED = ("CONTENT_LENGTH", "CONTENT_TYPE", "HTTP_TRANSFER_ENCODING", "HTTP_EXPECT")
 AT_ONCE = 32
-"""Of one batch."""
+"""The number of a batch's items that run concurrently."""
 Respond = Callable[[Request], Response]
 
 
 class BatchHandler:
-    """handler(request) → Response. respond: to one of the requests; raises nothing."""
+    """The handler of BATCH.
+
+    respond: Handles one item. It must not raise.
+    """
 
     def __init__(self, respond: Respond) -> None:
         self._respond = respond
 
     def __call__(self, request: Request) -> Response:
-        """Raises BadRequest: none of them was carried out."""
+        """Handles a request. Raises BadRequest, in which case no item has been executed."""
         request.backend_path(2, 2)
         items = parse_question(request.body.read(QUESTION_BYTES))
         shared = {key: value for key, value in request.environ.items() if key not in _NOT_SHARED}
         turns = Turns()
 
         def answered(item: Item) -> Answered:
-            found = self._answered(shared, item)
+            found = self._respond_to(shared, item)
             turns.give()
             return found
 
         return Response(HTTPStatus.OK, {"content-type": JSON}, answer(several(AT_ONCE, answered, items)))
 
-    def _answered(self, shared: Environ, item: Item) -> Answered:
+    def _respond_to(self, shared: Environ, item: Item) -> Answered:
         environ = {
             **shared,
             "REQUEST_METHOD": item.method,

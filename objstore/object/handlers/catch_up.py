@@ -1,4 +1,5 @@
-"""REPLICATE that asks to be brought all there is of some partitions (wire/catch_up.py)."""
+"""The handler of backfill requests, in which a stale replica requests all data of some partitions
+(wire/catch_up.py)."""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ from objstore.wire import catch_up
 
 
 class CatchUpHandler:
-    """handler(request) → Response. Much is left to the replicator, which is built for it."""
+    """The handler of backfill requests. It pushes only small differences, and leaves large ones to the replicator."""
 
     def __init__(
         self,
@@ -38,7 +39,7 @@ class CatchUpHandler:
         self._sender = sender
 
     def __call__(self, request: Request) -> Response:
-        """Raises BadRequest, UnknownPolicy, DeviceUnavailable."""
+        """Handles a request. Raises BadRequest, UnknownPolicy or DeviceUnavailable."""
         device = request.backend_path(2, 2).device
         policy_index = self._context.policy_index(request)
         target, partitions = catch_up.asked(request.header, request.body.read(catch_up.BYTES_MAX + 1))
@@ -48,14 +49,14 @@ class CatchUpHandler:
         for partition in partitions:
             node = self._context.placement.established_primary(policy_index, partition, target)
             subject = Subject(policy_index, str(partition))
-            if node is not None and unless_stalled(partial(self._has_all, node, device, subject), check):
+            if node is not None and unless_stalled(partial(self._push_partition, node, device, subject), check):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break
         return Response(HTTPStatus.OK, {"content-type": catch_up.CONTENT_TYPE}, catch_up.encode(done))
 
-    def _has_all(self, node: Node, device: str, subject: Subject) -> bool:
-        """Whether the node has now all that is here."""
+    def _push_partition(self, node: Node, device: str, subject: Subject) -> bool:
+        """Pushes a partition to a replica, and returns whether that replica now has everything that this drive has."""
         context, threads = self._context, self._context.threads
         path = self._places.path(device, subject.policy_index, subject.partition)
         hashes = partial(context.engine.hashes, device, subject.policy_index, subject.partition, relist=True)
@@ -75,5 +76,5 @@ class CatchUpHandler:
             source = DeviceSource(context.engine, self._places, context.secrets, threads, device, subject)
             return self._sender.synchronise(node, subject, replicas, source).failure is None
         except (DomainError, OSError) as error:
-            context.logger.warning("device=%s partition=%s: not brought: %s", device, subject.partition, error)
+            context.logger.warning("device=%s partition=%s: backfill failed: %s", device, subject.partition, error)
             return False

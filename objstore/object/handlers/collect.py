@@ -1,8 +1,9 @@
-"""COLLECT: several small objects of one device by one request, for the segments of large objects (wire/collect).
+"""The COLLECT handler, which returns several small objects of one drive, for the segments of large objects
+(wire/collect.py).
 
-Whatever is wrong with one of them, it is answered as not here: a GET of it finds out and says what. Few bytes are
-checked before anything is answered, more of them one object at a time, each before any of it is sent: damage is set
-aside, and the answer ends there.
+An object with any problem is reported as absent, and the proxy's subsequent GET finds the cause. A small response is
+verified in full before it starts. In a larger one, each object is verified just before it is sent. A corrupt object is
+then quarantined, and the response ends there.
 """
 
 from __future__ import annotations
@@ -37,14 +38,14 @@ Found = Sequence[StoredObject | None]
 
 
 class CollectHandler:
-    """handler(request) → Response."""
+    """The handler of COLLECT."""
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
         self._quarantine = partial(set_aside, context)
 
     def __call__(self, request: Request) -> Response:
-        """Raises BadRequest, UnknownPolicy."""
+        """Handles a request. Raises BadRequest or UnknownPolicy."""
         device = request.backend_path(2, 2).device
         index = self._context.policy_index(request)
         wanted = parse_question(request.body.read(QUESTION_BYTES))
@@ -55,7 +56,7 @@ class CollectHandler:
         return _one_by_one(device, found, self._context, self._quarantine)
 
     def _open_all(self, device: str, index: int, wanted: Sequence[Wanted]) -> Found:
-        """In a thread of the drive."""
+        """Opens the requested objects. Runs in a thread of the drive."""
         found: list[StoredObject | None] = []
         try:
             for each in wanted:
@@ -66,7 +67,7 @@ class CollectHandler:
         return found
 
     def _opened(self, device: str, index: int, wanted: Wanted) -> StoredObject | None:
-        """The object, if it is the one that is wanted and no more than its body."""
+        """Returns the object if it is the requested version and a plain object, and None otherwise."""
         context = self._context
         try:
             path = backend_path(wsgi_of(f"/{device}/{wanted.partition}{wanted.name}"), 5, 5)
@@ -86,7 +87,7 @@ class CollectHandler:
         return None
 
     def _read(self, device: str, index: int, wanted: Sequence[Wanted]) -> tuple[list[bool], bytearray]:
-        """In a thread of the drive: which bodies are here and right, and those in one piece of memory."""
+        """Returns which bodies are present and intact, and their concatenation. Runs in a thread of the drive."""
         are_here, data = [], bytearray()
         for each in wanted:
             body = None
@@ -132,12 +133,12 @@ class _Gathered:
         yield bytes(self._data)
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Does nothing, because no file is open."""
 
 
 class _OneByOne:
-    """A TransferBody of open objects, each checked before it is sent. Raises Corrupt before the first that is damaged:
-    the answer is cut there."""
+    """A TransferBody of open objects that verifies each before sending it. Raises Corrupt at the first corrupt one,
+    which truncates the response."""
 
     def __init__(self, device: str, found: Found, context: ObjectContext, quarantine: Quarantine) -> None:
         self._device = device

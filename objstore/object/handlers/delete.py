@@ -1,7 +1,7 @@
-"""DELETE of an object: a tombstone, whether there is anything to delete or not. See doc/formats/servers.md.
-Source: tests/vectors/wire.
+"""The DELETE handler, which writes a tombstone.
 
-A node that does not know the object still writes the tombstone: the copy it should have had may arrive later.
+It does so even if the object is unknown here, because the replica that this drive should have had may arrive later. See
+doc/formats/servers.md. Source: tests/vectors/wire.
 """
 
 from __future__ import annotations
@@ -34,11 +34,12 @@ class DeleteHandler:
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)
-        vote, stored = self._context.stat(address)
+        sync_headers, stored = self._context.stat(address)
         refusal = self._refusal(address, stored, timestamp, if_delete_at_s)
         if refusal is not None:
             if isinstance(stored, Absent) and stored.timestamp == timestamp:
-                # This very DELETE, for container servers that the first one did not name (proxy/takeover.py).
+                # This is a repeat of the same DELETE, for container servers that the first did not name
+                # (proxy/takeover.py).
                 refusal.headers |= self._report(
                     request, path, address, timestamp, container_replicas(request, path), is_again=True
                 )
@@ -47,18 +48,18 @@ class DeleteHandler:
         is_gone = isinstance(stored, Absent) or (
             if_delete_at_s is None and stored.is_expired(self._context.clock.now())
         )
-        own = vote | self._context.primaries(address)
-        return _answer(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.NO_CONTENT, stored, timestamp, {**more, **own})
+        own = sync_headers | self._context.primaries(address)
+        return _response(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.NO_CONTENT, stored, timestamp, {**more, **own})
 
     def _refusal(
         self, address: ObjectAddress, stored: StoredObject | Absent, timestamp: Timestamp, if_delete_at_s: int | None
     ) -> Response | None:
-        """The answer when nothing is to be written."""
+        """Returns the response if no tombstone is to be written, and None otherwise."""
         if isinstance(stored, Absent):
             if if_delete_at_s is not None and stored.timestamp is None:
                 return plain(HTTPStatus.NOT_FOUND)
             if stored.timestamp is not None and stored.timestamp >= timestamp:
-                return _answer(HTTPStatus.NOT_FOUND, stored, stored.timestamp)
+                return _response(HTTPStatus.NOT_FOUND, stored, stored.timestamp)
             return None
         if stored.data_timestamp >= timestamp:
             more = {TYPE: stored.headers.get(CONTENT_TYPE, ""), **_later(stored, timestamp)}
@@ -100,13 +101,13 @@ class DeleteHandler:
         *,
         is_again: bool = False,
     ) -> MoreHeaders:
-        """The row for the container."""
+        """Sends the container's row."""
         row = ContainerUpdate("DELETE", *path.of_object, address.policy_index, timestamp, cause=cause_of(request))
         reports = [Report(row, replicas)]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=is_again)
 
 
-def _answer(
+def _response(
     status: int, stored: StoredObject | Absent, timestamp: Timestamp, more: MoreHeaders = NO_MORE_HEADERS
 ) -> Response:
     content_type = "" if isinstance(stored, Absent) else stored.headers.get(CONTENT_TYPE, "")
@@ -115,7 +116,8 @@ def _answer(
 
 
 def _later(stored: StoredObject | Absent, timestamp: Timestamp) -> dict[str, str]:
-    """A POST that is later than the DELETE would outlive it, and count for whatever is put there next."""
+    """Returns the header that reports a POST later than the DELETE. That POST would survive, and apply to the next
+    object of this name."""
     if isinstance(stored, Absent) or stored.timestamp <= timestamp:
         return {}
     return {LATER: stored.timestamp.internal}

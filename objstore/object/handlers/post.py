@@ -1,8 +1,8 @@
-"""POST to an object: a new set of user metadata, and perhaps a new content type. See doc/formats/objects.md and
-doc/formats/servers.md.
+"""The POST handler, which replaces an object's user metadata and optionally its content type.
 
-The two have separate times. A request (a replicator's, mostly) may bring a content type that is newer than the stored
-one with metadata that is not, or the other way round; each part wins or loses on its own.
+Metadata and content type have separate timestamps, and each is compared with the stored one independently. A request,
+usually from a replicator, may carry a newer content type with older metadata, or the reverse. See
+doc/formats/objects.md and doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from objstore.wire.object_read import WRITTEN, absence, opens_expired
 from objstore.wire.promise import Order
 
 _SYSMETA = "x-object-sysmeta-"
-_OF_S3 = "x-object-transient-sysmeta-s3-"
+_S3_PREFIX = "x-object-transient-sysmeta-s3-"
 
 
 class PostHandler:
@@ -36,7 +36,7 @@ class PostHandler:
         self._expiries = Expiries(context)
 
     def __call__(self, request: Request) -> Response:
-        """One that is dated after a promised write waits for that, and is about what it leaves."""
+        """Handles a POST. If it is later than a promised write, it waits for that write and applies to the result."""
         return when_unpromised(
             lambda: self._post(request),
             lambda promised: promised.timestamp < request.timestamp() and not is_replicated(request.header),
@@ -47,8 +47,8 @@ class PostHandler:
         timestamp = request.timestamp()
         delete_at_s = parse_delete_at(request, timestamp)
         primaries = self._context.primaries(address)
-        vote, stored = self._context.stat(address)
-        own = vote | primaries
+        sync_headers, stored = self._context.stat(address)
+        own = sync_headers | primaries
         if isinstance(stored, Absent):
             return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
@@ -58,7 +58,7 @@ class PostHandler:
         if stored.timestamp >= timestamp and typed_at <= stored.content_type_timestamp:
             more = NO_MORE_HEADERS
             if stored.timestamp == timestamp:
-                # This very POST, whose row some have not taken.
+                # This is a repeat of the same POST, whose row some container servers have not accepted.
                 more = self._report(
                     request, path, address, stored, timestamp, content_type, typed_at, None, replicas, is_again=True
                 )
@@ -83,9 +83,9 @@ class PostHandler:
         content_type: str,
         typed_at: Timestamp,
     ) -> None:
-        headers = _outliving(request, stored) | self._context.kept_headers(request, with_sysmeta=False)
+        headers = _preserved_headers(request, stored) | self._context.kept_headers(request, with_sysmeta=False)
         headers |= _manifest(request, stored, timestamp)
-        # A content type that was PUT with the data stays there; one that was POSTed is carried along.
+        # A content type from the PUT stays with the data. One from a POST is copied to each new metadata file.
         posted_at = typed_at if typed_at > stored.data_timestamp else None
         if posted_at is not None:
             headers[CONTENT_TYPE] = content_type
@@ -126,7 +126,8 @@ class PostHandler:
 
 
 def _content_type(request: Request, stored: StoredObject, timestamp: Timestamp) -> tuple[str, Timestamp]:
-    """(content type, when it was set) after this POST: the request's if it says one that is newer, else the stored."""
+    """Returns the content type after this POST, and its timestamp. The request's type wins only if it is newer than the
+    stored one."""
     value = request.header("content-type")
     stated = request.header("content-type-timestamp")
     if value:
@@ -139,17 +140,19 @@ def _content_type(request: Request, stored: StoredObject, timestamp: Timestamp) 
     return stored.headers.get(CONTENT_TYPE, ""), stored.content_type_timestamp
 
 
-def _outliving(request: Request, stored: StoredObject) -> dict[str, str]:
-    """Facts of S3, such as the object's ACL, that a POST changes only when it names them: clients of the Storage API do
-    not know them, and must not open or close an object by giving it a colour."""
+def _preserved_headers(request: Request, stored: StoredObject) -> dict[str, str]:
+    """Returns the S3 metadata, such as the object's ACL, which survives a POST that does not set it.
+
+    Swift API clients do not know this metadata, and must not change access to an object by setting unrelated metadata.
+    """
     if is_replicated(request.header):
         return {}
-    return {name: value for name, value in stored.headers.items() if name.startswith(_OF_S3)}
+    return {name: value for name, value in stored.headers.items() if name.startswith(_S3_PREFIX)}
 
 
 def _manifest(request: Request, stored: StoredObject, timestamp: Timestamp) -> dict[str, str]:
-    """What is kept with or beside X-Object-Manifest, so that storage/merge finds the one in effect. A replicator brings
-    a POST as it stands."""
+    """Returns the headers that let storage/merge.py find the X-Object-Manifest in effect. A replicated POST is stored
+    unchanged."""
     if is_replicated(request.header):
         return {}
     if request.header(MANIFEST) is not None:

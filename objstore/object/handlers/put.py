@@ -1,10 +1,14 @@
-"""PUT of an object: bytes in, file durable, rows sent, 201. See doc/formats/servers.md. Source: tests/vectors/wire.
+"""The PUT handler, which receives the body, makes the object durable, sends the container updates and responds with
+201.
 
-The body is hashed with MD5 on the way in, unless the sender is our own proxy and offers to say the ETag itself
-(wire/object_put.py). Then this server counts only the CRC32C of the body, which must be equal to that in the footers.
+The server computes the body's MD5, unless the sender is an objstore proxy that offers to supply the ETag
+(wire/object_put.py). The server then computes only the CRC32C, which must equal the one in the footers.
 
-A POST that is later than the upload goes on to count for the new body. For a proxy whose clock is behind that is wrong:
-X-Objstore-Later in the 100 Continue, or in the answer where there is none, has it date the upload anew.
+A POST with a later timestamp than the upload also applies to the new body. That is wrong if the proxy's clock is
+behind. The server therefore sends X-Objstore-Later in the 100 Continue, or in the response if there is no 100 Continue,
+and the proxy gives the upload a new timestamp.
+
+See doc/formats/servers.md. Source: tests/vectors/wire.
 """
 
 from __future__ import annotations
@@ -47,15 +51,18 @@ _STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-s
 
 
 class _Replaced(NamedTuple):
-    """What an upload takes the place of. delete_at_s: when that expires, None for never. later: the header that tells
-    of a change which stays in effect."""
+    """The state that an upload replaces.
+
+    delete_at_s: The old object's expiry time, or None.
+    later: The header that reports a later POST, which stays in effect.
+    """
 
     delete_at_s: int | None = None
     later: Mapping[str, str] = {}
 
 
 class _Upload(NamedTuple):
-    """What a PUT asks for, checked, before any byte of body is read."""
+    """The validated parameters of a PUT, known before the body is read."""
 
     path: BackendPath
     address: ObjectAddress
@@ -74,12 +81,12 @@ class PutHandler:
         upload = self._parse(request)
         if upload is None:
             return plain(HTTPStatus.LENGTH_REQUIRED, "Missing Content-Length header")
-        vote, stored = self._context.stat(upload.address)
+        sync_headers, stored = self._context.stat(upload.address)
         replaced = self._check_existing(request, upload, stored)
         if isinstance(replaced, Response):
             return replaced
         if upload.length is None or upload.length >= self._context.settings.network_chunk_size:
-            # What is shorter is taken in and refused when it is to be stored.
+            # A shorter body is received first, and refused when it is stored if there is no space.
             device = upload.address.device
             self._context.threads.read_short(device, self._context.engine.check_room, device, upload.length or 0)
         body = _Body(self._context, request, upload, replaced.later)
@@ -99,14 +106,17 @@ class PutHandler:
                     self._commit(request, body, upload.timestamp, headers, order)
                 size = body.intake.size
             more = self._report(request, upload, replaced.delete_at_s, headers, received.footers, size, replicas)
-        own = vote | self._context.primaries(upload.address)
+        own = sync_headers | self._context.primaries(upload.address)
         return plain(HTTPStatus.CREATED, headers={"etag": f'"{received.etag}"', **replaced.later, **more, **own})
 
     def _commit(
         self, request: Request, body: _Body, timestamp: Timestamp, headers: dict[str, str], order: Order
     ) -> None:
-        """Raises Promised where the body is short enough to be sent again, with a later date. What is longer waits
-        until the promise has ended in one way or another."""
+        """Commits the upload.
+
+        Raises Promised if the body is short enough for the proxy to resend with a later timestamp. A longer body waits
+        until the promise is resolved.
+        """
         part_power = next_part_power(request.header)
         if body.is_framed:
             when_unpromised(lambda: body.intake.commit(timestamp, headers, part_power, order), lambda _: True)
@@ -114,7 +124,7 @@ class PutHandler:
             body.intake.commit(timestamp, headers, part_power, order)
 
     def _parse(self, request: Request) -> _Upload | None:
-        """None: there is neither Content-Length nor chunked encoding. Raises BadRequest."""
+        """Parses the request. Returns None if it has neither Content-Length nor chunked encoding. Raises BadRequest."""
         path, address = self._context.locate_for_change(request)
         timestamp = request.timestamp()
         content_type = request.header("content-type")
@@ -129,7 +139,7 @@ class PutHandler:
         return _Upload(path, address, timestamp, content_type, length, delete_at_s)
 
     def _check_existing(self, request: Request, upload: _Upload, stored: StoredObject | Absent) -> _Replaced | Response:
-        """Refuse what the stored state forbids. Raises Conflict when what is there is as new as the upload."""
+        """Checks the upload against the stored state. Raises Conflict if the stored version is at least as new."""
         if isinstance(stored, Absent):
             if stored.timestamp is not None and stored.timestamp >= upload.timestamp:
                 raise Conflict(upload.address.name, stored.timestamp)
@@ -144,7 +154,7 @@ class PutHandler:
         return _Replaced(stored.delete_at_s, {LATER: stored.timestamp.internal} if is_later else {})
 
     def _is_unwanted(self, request: Request, stored: StoredObject) -> bool:
-        """Whether If-None-Match forbids to replace this object; an expired one may be replaced."""
+        """Returns whether If-None-Match forbids replacing this object. An expired object may be replaced."""
         value = request.header("if-none-match")
         if value is None or stored.is_expired(self._context.clock.now()):
             return False
@@ -160,8 +170,10 @@ class PutHandler:
         return headers
 
     def _report_again(self, request: Request, upload: _Upload, stored: StoredObject) -> MoreHeaders:
-        """Rows of the very object that is stored already, for servers that its first PUT did not name, or did not live
-        to tell (proxy/takeover.py)."""
+        """Resends the rows of an object that this same PUT has already stored.
+
+        They go to servers that the first request did not name, or did not reach before it failed (proxy/takeover.py).
+        """
         upload = upload._replace(delete_at_s=stored.delete_at_s)
         replicas = container_replicas(request, upload.path)
         return self._report(request, upload, None, stored.headers, {}, stored.size, replicas, is_again=True)
@@ -178,14 +190,16 @@ class PutHandler:
         *,
         is_again: bool = False,
     ) -> MoreHeaders:
-        """Rows for the expiry queue and the container."""
+        """Sends the rows for the expiry queue and the container."""
         path = upload.path
         queued = self._expiries.changed(
             request, path, upload.address, upload.timestamp, size, upload.delete_at_s, old_delete_at_s, footers
         )
-        said = listed(size, headers, lambda name: footers.get(name, request.header(name)))
+        row_values = listed(size, headers, lambda name: footers.get(name, request.header(name)))
         device, policy_index = upload.address.device, upload.address.policy_index
-        row = ContainerUpdate("PUT", *path.of_object, policy_index, upload.timestamp, *said, cause=cause_of(request))
+        row = ContainerUpdate(
+            "PUT", *path.of_object, policy_index, upload.timestamp, *row_values, cause=cause_of(request)
+        )
         return self._context.updates.send(device, policy_index, [*queued, Report(row, replicas)], is_again=is_again)
 
 
@@ -200,7 +214,7 @@ class _Body:
     def __init__(
         self, context: ObjectContext, request: Request, upload: _Upload, interim_headers: Mapping[str, str]
     ) -> None:
-        """interim_headers: headers for the 100 Continue."""
+        """Prepares the reception. `interim_headers` are sent with the 100 Continue."""
         self._request = request
         self._interim_headers = interim_headers
         self._framing = framing_of(request.header)
@@ -218,7 +232,8 @@ class _Body:
         )
 
     def receive(self) -> _Received | Response:
-        """All of it. Raises ClientDisconnected, ClientTooSlow, BadRequest, InsufficientStorage."""
+        """Receives and verifies the body. Raises ClientDisconnected, ClientTooSlow, BadRequest or
+        InsufficientStorage."""
         framing = self._framing
         if framing is None:
             self.intake.copy(self._request.body)
@@ -239,24 +254,27 @@ class _Body:
         return self._check(footers)
 
     def _check(self, footers: dict[str, str]) -> _Received | Response:
-        counted_etag = self.intake.md5
+        computed_etag = self.intake.md5
         stated = (footers.get(ETAG) or self._request.header(ETAG) or "").strip('"').lower()
         if self._crc_of_copy is not None:
             if self._crc_of_copy != self.intake.crc32c or not stated:
-                return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not have the CRC32C its metadata says")
+                return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not match the CRC32C in its metadata")
             return _Received(stated, footers)
-        if counted_etag is None:
+        if computed_etag is None:
             if parse_crc(footers.get(_CRC_FOOTER)) != self.intake.crc32c or not stated:
-                return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not have the CRC32C its footers say")
+                return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not match the CRC32C in its footers")
             return _Received(stated, footers)
         crc = footers.get(_CRC_FOOTER)
-        if (stated and stated != counted_etag) or (crc is not None and parse_crc(crc) != self.intake.crc32c):
-            return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not have the ETag the request says")
-        return _Received(counted_etag, footers)
+        if (stated and stated != computed_etag) or (crc is not None and parse_crc(crc) != self.intake.crc32c):
+            return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not match the ETag of the request")
+        return _Received(computed_etag, footers)
 
 
 def _crc_of_copy(request: Request) -> int | None:
-    """What a copy that a replicator brings must sum up to, by its own metadata; its ETag was counted when the object
-    was first written, and MD5 takes longer than all the rest. None where there is none to go by."""
+    """Returns the CRC32C in the metadata of a replicated object, or None if there is none.
+
+    The CRC32C replaces the MD5 check, which would take longer than all other work. The ETag was computed when the
+    object was first written.
+    """
     text = request.header(CRC_HEADER)
     return parse_crc(text) if text and is_replicated(request.header) else None

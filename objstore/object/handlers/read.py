@@ -1,5 +1,6 @@
-"""GET and HEAD of an object. See doc/formats/servers.md. Source: tests/vectors/wire/object.jsonl and
-direct-object.jsonl.
+"""The handler of GET and HEAD.
+
+See doc/formats/servers.md. Source: object.jsonl and direct-object.jsonl in tests/vectors/wire.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from objstore.wire.object_read import absence, compared_etag, is_sent_whole, ope
 
 
 class ReadHandler:
-    """handler(request) → Response for GET and HEAD."""
+    """The handler of GET and HEAD."""
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
@@ -43,26 +44,27 @@ class ReadHandler:
         _, address = self._context.locate(request)
         primaries = self._context.primaries(address)
         read = partial(self._read, request, address)
-        vote, found = self._context.threads.open_short(address.device, read, _close_found)
-        found.headers |= vote | primaries
+        sync_headers, found = self._context.threads.open_short(address.device, read, _close_found)
+        found.headers |= sync_headers | primaries
         return found
 
     def _read(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
-        """In a thread of the drive, so that a small object costs one change of threads."""
-        vote = self._context.vote(address)
+        """Opens the object and builds the response. All of it runs in a thread of the drive, so a small object costs
+        one thread switch."""
+        sync_headers = self._context.vote(address)
         stored = self._context.engine.open(address)
         if isinstance(stored, Absent):
-            return vote, plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
+            return sync_headers, plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
         try:
-            response = self._answer(request, stored)
+            response = self._respond(request, stored)
         except BaseException:
             stored.close()
             raise
         if isinstance(response.body, bytes):
             stored.close()
-        return vote, response
+        return sync_headers, response
 
-    def _answer(self, request: Request, stored: StoredObject) -> Response:
+    def _respond(self, request: Request, stored: StoredObject) -> Response:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
             return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
         headers = object_headers(stored)
@@ -70,10 +72,10 @@ class ReadHandler:
         modified_s = stored.timestamp.ceil_seconds
         conditions = Conditions.of(request.header)
         if conditions is not None:
-            verdict = conditions.verdict(etag, modified_s)
-            if verdict is not Verdict.PROCEED:
+            result = conditions.verdict(etag, modified_s)
+            if result is not Verdict.PROCEED:
                 headers[CONTENT_LENGTH] = "0"
-                status = HTTPStatus.NOT_MODIFIED if verdict is Verdict.NOT_MODIFIED else HTTPStatus.PRECONDITION_FAILED
+                status = HTTPStatus.NOT_MODIFIED if result is Verdict.NOT_MODIFIED else HTTPStatus.PRECONDITION_FAILED
                 return Response(status, headers)
         if request.method == "HEAD":
             headers[CONTENT_LENGTH] = str(stored.size)
@@ -82,7 +84,7 @@ class ReadHandler:
         return self._whole(request, stored, headers) if spans is None else self._partial(stored, headers, spans)
 
     def _spans(self, request: Request, stored: StoredObject, etag: str, modified_s: int) -> tuple[Span, ...] | None:
-        """What a Range header asks for; None: the whole body."""
+        """Returns the byte ranges that the Range header selects, or None for the whole body."""
         specs = ranges.parse(request.header("range"))
         if specs is None or not range_applies(request.header("if-range"), etag, modified_s):
             return None
@@ -148,7 +150,7 @@ def body_checker(context: ObjectContext, stored: StoredObject) -> BodyChecker:
 
 
 def set_aside(context: ObjectContext, stored: StoredObject, problem: str) -> None:
-    """Quarantine what is damaged, if it is still there, and say so."""
+    """Quarantines a corrupt object if it is still there, and logs that."""
     address = stored.address
     where = context.threads.run_short(address.device, context.engine.quarantine, address, stored.data_timestamp)
     context.logger.error(

@@ -1,4 +1,8 @@
-"""REPLICATE of objects: wire/replicate_objects.py, wire/stamps.py, wire/summaries.py and wire/catch_up.py."""
+"""The REPLICATE handler of the object server.
+
+It serves suffix hashes (wire/replicate_objects.py), change tokens (wire/stamps.py), partition summaries
+(wire/summaries.py) and backfill (wire/catch_up.py).
+"""
 
 from __future__ import annotations
 
@@ -19,14 +23,14 @@ from objstore.wire import catch_up, replicate_objects, stamps, summaries
 
 class ReplicateHandler:
     def __init__(self, context: ObjectContext, places: PartitionPlaces, bring: Handler) -> None:
-        """bring: answers wire/catch_up.py."""
+        """Creates the handler. `bring` handles backfill requests."""
         self._context = context
         self._places = places
-        self._bring = bring
+        self._backfill = bring
 
     def __call__(self, request: Request) -> Response:
         if catch_up.is_question(request.header):
-            return self._bring(request)
+            return self._backfill(request)
         path = request.backend_path(2, 3)
         policy_index = self._context.policy_index(request)
         engine, threads = self._context.engine, self._context.threads
@@ -38,14 +42,14 @@ class ReplicateHandler:
         value: dict[str, str] | None
         if path.account is None:
             if stamps.is_wanted(request.header) and is_partition(path.partition):
-                # From before: of a change that comes while we look, the next question shall show that it came.
+                # Read the token first, so that the next token check reveals any change made during this request.
                 (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
                 headers[stamps.STAMP] = stamp.hex()
             value = threads.read(
                 path.device, partial(engine.hashes, relist=True), path.device, policy_index, path.partition
             )
             if not value and is_partition(path.partition):
-                # Who asks will bring what is missing, and rsync makes no directories above the partition.
+                # The caller will push what is missing, and rsync does not create the partition's parent directories.
                 directory = self._places.path(path.device, policy_index, path.partition)
                 self._write(path.device, partial(self._places.fs.make_directories, directory))
         else:
@@ -61,9 +65,9 @@ class ReplicateHandler:
 
     def _summaries(self, request: Request, device: str, policy_index: int) -> Response:
         context = self._context
-        asked = summaries.parse_question(request.body.read(summaries.QUESTION_BYTES + 1))
+        requested = summaries.parse_question(request.body.read(summaries.QUESTION_BYTES + 1))
         found = context.threads.read(
-            device, summarise, context.engine, self._places, context.clock, device, policy_index, asked
+            device, summarise, context.engine, self._places, context.clock, device, policy_index, requested
         )
         return Response(HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.answer(found.values()))
 

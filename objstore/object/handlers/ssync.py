@@ -1,6 +1,6 @@
-"""SSYNC, the receiving side: says what is lacking here of what a peer offers, and stores what that sends then.
+"""The receiving side of SSYNC, which requests the offered objects that this drive lacks, and stores them.
 
-Objects go through the handlers of the ordinary verbs, so that they are checked, synced and named like any upload.
+The objects go through the ordinary handlers, so they are verified, synced and committed like any upload.
 """
 
 from __future__ import annotations
@@ -35,11 +35,14 @@ from objstore.wire import ssync
 from objstore.wire.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, Wanted, read_line
 
 OFFERS_PER_LOOK = 500
-"""How many hash directories are listed in one go of a native thread."""
+"""The number of hash directories that are listed in one call to a native thread."""
 OFFERS_AT_MOST = 1 << 22
-_FINE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
-"""Answers that are no failures: the tombstone was written though there was nothing to delete, or is not needed; there
-is nothing a POST could change, or it has come by another way since it was offered."""
+_ACCEPTABLE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
+"""The statuses that do not count as failures.
+
+For DELETE, the tombstone was written although there was no object, or it is not needed. For POST, there is no object to
+change, or the change has arrived by another route since it was offered.
+"""
 
 Handler = Callable[[Request], Response]
 
@@ -54,7 +57,7 @@ class _Session:
 
 @dataclass(slots=True)
 class _Outcome:
-    """Of the subrequests so far. first: what was wrong with the first that failed."""
+    """The results of the subrequests so far. `first` describes the first failure."""
 
     successes: int = 0
     failures: int = 0
@@ -62,7 +65,7 @@ class _Outcome:
 
 
 class _Failed(Exception):
-    """The conversation ends with :ERROR:."""
+    """An error that ends the session with an :ERROR: line."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(text)
@@ -71,7 +74,10 @@ class _Failed(Exception):
 
 @dataclass
 class SsyncHandler:
-    """verbs: the handlers of PUT, POST and DELETE."""
+    """The handler of SSYNC.
+
+    verbs: The handlers of PUT, POST and DELETE.
+    """
 
     context: ObjectContext
     places: PartitionPlaces
@@ -81,10 +87,10 @@ class SsyncHandler:
     def __call__(self, request: Request) -> Response:
         path = request.backend_path(2, 2)
         policy_index = self.context.policy_index(request)
-        self.places.path(path.device, policy_index, path.partition)  # 507 before anything else.
+        self.places.path(path.device, policy_index, path.partition)  # An unavailable drive gets 507 first.
         purpose = Purpose.of(request.header)
         if self._sessions >= self.context.settings.replication_concurrency and not purpose.is_urgent:
-            return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many conversations at once")
+            return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many concurrent SSYNC sessions")
         session = _Session(path.device, path.partition, policy_index, purpose)
         headers = {"content-type": HTML, TAKES_NO_COMMIT: "True"}
         return Response(HTTPStatus.OK, headers, self._stream(session, request.body))
@@ -96,7 +102,7 @@ class SsyncHandler:
         the sessions that all drives of this server share.
         """
         source = DetachableBody(body)
-        pieces = self._answer(session, source)
+        pieces = self._run_session(session, source)
 
         def check() -> None:
             if not source.is_reading:
@@ -118,7 +124,7 @@ class SsyncHandler:
             source.detach()
             self._sessions -= not session.purpose.is_urgent
 
-    def _answer(self, session: _Session, body: DetachableBody) -> Generator[bytes, None, None]:
+    def _run_session(self, session: _Session, body: DetachableBody) -> Generator[bytes, None, None]:
         yield b"\r\n"
         with ExitStack() as stack:
             try:
@@ -131,7 +137,7 @@ class SsyncHandler:
                 raise
             except (_Failed, BadLine, DomainError, OSError) as error:
                 yield ssync.encode_error(getattr(error, "status", 0), str(error))
-                # What follows in the request is not looked at: the connection must not be used again.
+                # The rest of the request stays unread, so the connection must not be reused.
                 raise BadRequest(f"SSYNC {session.device}/{session.partition}: {error}") from None
         yield ssync.encode(ssync.UPDATES_START, ssync.UPDATES_END)
 
@@ -145,7 +151,7 @@ class SsyncHandler:
             stack.enter_context(self.context.threads.holding(device, lock))
 
     def _missing(self, session: _Session, body: DetachableBody) -> list[str]:
-        """What is wanted of all that is offered."""
+        """Reads all offers, and returns the lines that request the missing objects."""
         _expect(body, ssync.MISSING_START)
         wanted: list[str] = []
         offers: list[Offer] = []
@@ -155,7 +161,7 @@ class SsyncHandler:
             if not is_end:
                 offers.append(self._offer(session, line))
             if len(offers) == OFFERS_PER_LOOK or (is_end and offers):
-                wanted += [each.line() for each in self._look(session, offers)]
+                wanted += [each.line() for each in self._compare_offers(session, offers)]
                 offers = []
             if is_end:
                 return wanted
@@ -164,10 +170,10 @@ class SsyncHandler:
     def _offer(self, session: _Session, line: str) -> Offer:
         offer = Offer.parse(line)
         if not is_partition(session.partition) or not self._fits(session, offer.hash_hex):
-            raise BadLine(f"{offer.hash_hex} does not belong into partition {session.partition}")
+            raise BadLine(f"{offer.hash_hex} does not belong in partition {session.partition}")
         return offer
 
-    def _look(self, session: _Session, offers: list[Offer]) -> list[Wanted]:
+    def _compare_offers(self, session: _Session, offers: list[Offer]) -> list[Wanted]:
         path = self.places.path(session.device, session.policy_index, session.partition)
         hashes = [offer.hash_hex for offer in offers]
         found = self.context.threads.read(session.device, live_sets, path, hashes)
@@ -179,7 +185,8 @@ class SsyncHandler:
         return [want for want in wanted if want is not None]
 
     def _confirm(self, session: _Session, path: str, offers: list[Offer]) -> list[Wanted]:
-        """In a native thread: those of the stored that turn out not to be; they are set aside, and wanted again."""
+        """Verifies and syncs stored objects, in a native thread. Returns those that must be resent, and quarantines the
+        corrupt ones."""
         fs, damaged, sound = self.places.fs, [], []
         for offer in offers:
             try:
@@ -215,12 +222,12 @@ class SsyncHandler:
             )
 
     def _store(self, session: _Session, sub: Subrequest, content: LimitedBody) -> str | None:
-        """What went wrong with one subrequest; None when it is stored, or nothing was to be done."""
+        """Executes one subrequest. Returns the error, or None if it was stored or was not needed."""
         try:
             request = request_of(sub, session.device, session.partition, session.policy_index, content)
             _, address = self.context.locate_for_change(request)
             if not self._fits(session, address.hash_hex):
-                return f"{sub.path!r} does not belong into partition {session.partition}"
+                return f"{sub.path!r} does not belong in partition {session.partition}"
             response = self.verbs[sub.method](request)
         except (ClientDisconnected, ClientTooSlow):
             raise
@@ -229,14 +236,16 @@ class SsyncHandler:
         except Promised as error:
             return str(error)
         except Conflict:
-            return None  # What is stored is as new, or newer.
+            return None  # The stored version is at least as new.
         except DomainError as error:
             return f"{sub.method} {sub.path!r}: {error}"
-        except Exception:  # The boundary of one subrequest: the others go on.
+        except Exception:  # The subrequest boundary: the session continues.
             self.context.logger.exception("method=SSYNC path=%r: unexpected error", sub.path)
             return f"{sub.method} {sub.path!r}: internal error"
-        is_fine = response.status < HTTPStatus.MULTIPLE_CHOICES or response.status in _FINE.get(sub.method, ())
-        return None if is_fine else f"{sub.method} {sub.path!r}: {response.status}"
+        is_acceptable = response.status < HTTPStatus.MULTIPLE_CHOICES or response.status in _ACCEPTABLE.get(
+            sub.method, ()
+        )
+        return None if is_acceptable else f"{sub.method} {sub.path!r}: {response.status}"
 
     def _count_failure(self, session: _Session, outcome: _Outcome, problem: str) -> None:
         settings = self.context.settings
@@ -254,12 +263,13 @@ class SsyncHandler:
 
 
 def wanted_of(offer: Offer, live: LiveSet) -> Wanted | None:
-    """What a receiver with these files wants of an offer; None when it has all that, or newer."""
+    """Returns the parts of an offer that a receiver with these files needs, or None if its files are at least as
+    new."""
     here = times_of(live)
     if here is None:
         return Wanted(offer.hash_hex, True, True)
     if live.tombstone is not None and live.tombstone.timestamp >= offer.data:
-        return None  # Deleted after that data was written: a POST to it is of no use either.
+        return None  # The object was deleted after that data was written, so its metadata is not needed either.
     lacks_data = here.data < offer.data
     lacks_meta = (here.meta or here.data) < (offer.meta or offer.data) or (here.content_type or here.data) < (
         offer.content_type or offer.data

@@ -1,4 +1,7 @@
-"""TIMES and SPREAD: how new a copy is, and bringing it to others (wire/times.py). A client's read waits for both."""
+"""The handlers of quorum reads (wire/times.py), for both of which a client is waiting.
+
+TIMES returns a replica's timestamps. SPREAD pushes the replica to other drives, for read repair.
+"""
 
 from __future__ import annotations
 
@@ -23,13 +26,13 @@ from objstore.wire.times import PROTOCOL, TO, answer_line, devices_in
 
 
 class TimesHandler:
-    """handler(request) → Response."""
+    """The handler of TIMES, both as a single request and as a line protocol."""
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
 
     def __call__(self, request: Request) -> Response:
-        """Raises BadRequest, UnknownPolicy, DeviceUnavailable."""
+        """Handles a request. Raises BadRequest, UnknownPolicy or DeviceUnavailable."""
         if request.header("upgrade") == PROTOCOL:
             return Response(HTTPStatus.SWITCHING_PROTOCOLS, {"upgrade": PROTOCOL}, LineAnswers(self._line))
         return how_new(self._context, self._context.locate(request)[1])
@@ -40,7 +43,7 @@ class TimesHandler:
             policy, _, target = question.partition(" ")
             path = backend_path(unquote(target, "latin-1"), 5, 5)
             response = how_new(context, context.address(path, context.policy_of(policy)))
-        except Exception as error:  # The boundary of a question, as that of a request.
+        except Exception as error:  # Each line is a request boundary.
             status = status_of(error)
             if status is None:
                 context.logger.exception("question=%r: unexpected error", question)
@@ -49,12 +52,12 @@ class TimesHandler:
 
 
 def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
-    """The answer to TIMES."""
+    """Returns the response to TIMES."""
     primaries = context.primaries(address)
-    vote, live = context.threads.read_short(
+    sync_headers, live = context.threads.read_short(
         address.device, lambda: (context.vote(address), context.engine.live(address))
     )
-    headers = vote | primaries
+    headers = sync_headers | primaries
     if live.timestamp is not None:
         headers[CHANGED] = live.timestamp.internal
     if live.data is None:
@@ -64,7 +67,7 @@ def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
 
 
 class SpreadHandler:
-    """handler(request) → Response."""
+    """The handler of SPREAD."""
 
     def __init__(
         self, context: ObjectContext, places: PartitionPlaces, sender: InBandSender, withdrawals: Withdrawals
@@ -75,15 +78,16 @@ class SpreadHandler:
         self._withdrawals = withdrawals
 
     def __call__(self, request: Request) -> Response:
-        """Raises BadRequest, UnknownPolicy, DeviceUnavailable."""
+        """Pushes the object to the drives that the request names. Raises BadRequest, UnknownPolicy or
+        DeviceUnavailable."""
         context = self._context
         _, address = context.locate(request)
         targets = devices_in(request.header(TO))
         if not targets:
-            raise BadRequest(f"{TO}: expected ids of devices")
+            raise BadRequest(f"{TO}: expected drive IDs")
         live = context.threads.read_short(address.device, context.engine.live, address)
         times = times_of(live)
-        level = []
+        repaired = []
         if times is not None:
             subject = Subject(address.policy_index, address.partition)
             source = DeviceSource(
@@ -91,10 +95,10 @@ class SpreadHandler:
             )
             replica = Replica(address.hash_hex, times, live.names)
             for node in context.placement.nodes(address.policy_index, targets):
-                giving = self._withdrawals.giving(source, address, node.id)
-                outcome = self._sender.synchronise(node, subject, [replica], giving, is_urgent=True)
+                guarded = self._withdrawals.giving(source, address, node.id)
+                outcome = self._sender.synchronise(node, subject, [replica], guarded, is_urgent=True)
                 if outcome.failure is None:
-                    level.append(str(node.id))
+                    repaired.append(str(node.id))
                 else:
-                    context.logger.warning("name=%r not brought: %s", address.name, outcome.failure)
-        return Response(HTTPStatus.OK, {TO: ",".join(level)})
+                    context.logger.warning("name=%r repair push failed: %s", address.name, outcome.failure)
+        return Response(HTTPStatus.OK, {TO: ",".join(repaired)})

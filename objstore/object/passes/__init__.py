@@ -1,1 +1,1 @@
-"""Background work on objects: each module is one pass (daemon/pass_.py)."""
+"""The daemons that maintain objects. Each sub-package implements one Pass (daemon/pass_.py)."""

@@ -1,6 +1,6 @@
-"""Nodes that did not answer a moment ago, so that a pass does not wait for a frozen one at every partition.
+"""Tracks servers that have timed out recently, so that the replicator skips them.
 
-Source: none in formats; a pass over a thousand partitions would else wait a thousand times for the same deadline.
+Otherwise, a pass over a thousand partitions would wait a thousand times for the same frozen server.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from objstore.ring.model import Node
 from objstore.runtime.clock import Clock
 
 PAUSE_S = 30.0
-"""A node that was silent is asked again after so long."""
+"""The time after which a server that timed out is tried again."""
 
 
 @dataclass
@@ -21,14 +21,14 @@ class Absences:
     _until: dict[tuple[str, int], float] = field(default_factory=dict)
 
     def note(self, node: Node, failure: NodeFailure | None) -> None:
-        """Take in the outcome of asking a node."""
+        """Records the result of a request to a server."""
         if failure is not None and failure.is_timeout:
             self._until[node.replication_address] = self.clock.monotonic() + PAUSE_S
         else:
             self._until.pop(node.replication_address, None)
 
     def of(self, node: Node) -> NodeFailure | None:
-        """Why not to ask it now; None: ask."""
+        """Returns the reason to skip a server, or None if it may be used."""
         if self.clock.monotonic() < self._until.get(node.replication_address, 0.0):
-            return NodeFailure(f"{name_of(node)}: was silent less than {PAUSE_S:g} s ago; not asked")
+            return NodeFailure(f"{name_of(node)}: skipped because it timed out less than {PAUSE_S:g} s ago")
         return None

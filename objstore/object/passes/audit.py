@@ -1,19 +1,21 @@
-"""The object auditor: reads every object on the node's disks and sets aside what is not what was written.
+"""The object auditor, which reads every object on the node's drives and quarantines the corrupt ones.
 
-A pass goes over each device twice. First it looks, quickly, for files that have lost all their bytes (what a power cut
-does on some file systems; ZBF); then it reads everything (ALL): metadata and its checksum, name, length, MD5 and CRC32C
-of the body. What contradicts itself goes to quarantine, and replication brings a good copy from another node. The
-checksum that an S3 client gave with a body is compared, too, and the log says where it differs.
+A pass scans each drive twice. The first, quick scan (ZBF) finds zero-byte files, which a power failure leaves on some
+file systems. The second (ALL) verifies everything: the metadata and its checksum, the name, the length, and the MD5 and
+CRC32C of the body. An inconsistent object is quarantined, and replication restores it from another replica. A checksum
+that an S3 client supplied is verified too, and a mismatch is logged.
 
 Invariants:
-1. Only what was read and found wrong is quarantined (storage/verdict.py). A disk that does not answer (EIO, gone) is
-   counted and logged, never taken for damage: quarantine would rename on a dying disk what another read may give back.
-2. A write that lands while its predecessor is being judged stays: quarantine asks again under the partition's lock.
-3. An audit that is stopped goes on where it was (audit_state.py).
 
-It also sweeps the devices' tmp directories of what was cut off long ago (storage/temporaries.py).
+1. Only data that was read and found wrong is quarantined (storage/verdict.py). An I/O error or a missing drive is
+   counted and logged, but never treated as corruption. Quarantine would rename files on a failing drive that a later
+   read might still return.
+2. A write that arrives while its predecessor is being audited is kept, because quarantine checks again under the
+   partition's lock.
+3. An interrupted audit resumes where it stopped (object/passes/audit_state.py).
 
-See doc/formats/objects.md.
+The auditor also removes old files of interrupted writes from each drive's tmp directories (storage/temporaries.py). See
+doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -66,9 +68,9 @@ from objstore.storage.temporaries import old_temporaries, remove_old
 from objstore.storage.verdict import body_verdict, client_verdict
 
 READ_AT_ONCE_BYTES = 4 << 20
-"""How much a thread reads before the pace is asked again."""
+"""The number of bytes that a thread reads between two checks of the rate limit."""
 KEEP_CACHE_BYTES = 1 << 20
-"""Larger bodies leave the page cache after the audit: they would push out what clients read."""
+"""Larger bodies are dropped from the page cache after the audit, so that they do not evict data that clients read."""
 
 PASSED, QUARANTINED, ERRORS, BYTES, REMOVED = "passes", "quarantined", "errors", "bytes", "removed_temporaries"
 SWEPT = "swept_temporaries"
@@ -77,7 +79,7 @@ _log = logging.getLogger("objstore.object.auditor")
 
 
 class Mode(Enum):
-    """The value stands in names of state files and recon entries."""
+    """The type of scan. Its value appears in the names of state files and recon entries."""
 
     ALL = "ALL"
     EMPTY_ONES = "ZBF"
@@ -85,7 +87,10 @@ class Mode(Enum):
 
 @dataclass(frozen=True, slots=True)
 class AuditJob(Job):
-    """One partition. problem: of the state file this job was found through, to be logged by who runs it."""
+    """The audit of one partition.
+
+    problem: An error in the state file through which the job was found. It is logged when the job runs.
+    """
 
     mode: Mode
     policy_index: int
@@ -95,14 +100,18 @@ class AuditJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class SweepJob(Job):
-    """paths: of old files in the device's tmp directories. problem: why they cannot be told, to be logged."""
+    """The removal of old temporary files from one drive.
+
+    paths: The old files in the drive's tmp directories.
+    problem: The error to log if they cannot be listed.
+    """
 
     paths: tuple[str, ...] = ()
     problem: str = ""
 
 
 class ObjectAuditor:
-    """The Pass of the objstore-object-auditor."""
+    """The Pass of the object auditor."""
 
     name = "object-auditor"
 
@@ -133,7 +142,7 @@ class ObjectAuditor:
         self._paces: dict[tuple[str, str], Pace] = {}
         self._counts = {mode: Counter[str]() for mode in Mode}
 
-    # Finding work
+    # Job discovery
 
     def jobs(self, scope: Scope) -> Iterator[AuditJob | SweepJob]:
         self._counts = {mode: Counter[str]() for mode in Mode}
@@ -148,7 +157,7 @@ class ObjectAuditor:
                     yield from self._jobs_of(device, mode, scope)
 
     def _sweeps(self, scope: Scope) -> Iterator[SweepJob]:
-        """One for every device that has something to be swept."""
+        """Yields a job for every drive that has old temporary files."""
         now, age_s = self._clock.now(), self._settings.temporary_age
         for device in filter(scope.has_device, self._devices.names()):
             key = f"{device}/tmp"
@@ -170,13 +179,13 @@ class ObjectAuditor:
                 continue
             try:
                 directory = DeviceLayout(self._devices.path(device)).data(policy.index)
-                there = [name for name in os.listdir(directory) if name.isascii() and name.isdigit()]
+                present = [name for name in os.listdir(directory) if name.isascii() and name.isdigit()]
             except (OSError, DeviceUnavailable):
                 continue
             loaded = load(self._fs, state_path(directory, mode.value))
-            partitions = [name for name in loaded.partitions if name in set(there)]
+            partitions = [name for name in loaded.partitions if name in set(present)]
             if not partitions:
-                partitions = there
+                partitions = present
                 self._shuffle(partitions)
             if scope.partitions is None:
                 path = state_path(directory, mode.value)
@@ -190,15 +199,15 @@ class ObjectAuditor:
                     yield AuditJob(key, device, mode, policy.index, partition, problem)
                     problem = ""
 
-    # Doing it
+    # Job execution
 
     def run(self, job: AuditJob | SweepJob) -> Counts:
         return self._sweep(job) if isinstance(job, SweepJob) else self._audit_partition(job)
 
     def _sweep(self, job: SweepJob) -> Counts:
-        """Raises OSError; the runner counts that."""
+        """Removes old temporary files. Raises OSError, which the runner counts."""
         if job.problem:
-            _log.error("device=%s: what lies in its tmp cannot be told: %s", job.device, job.problem)
+            _log.error("device=%s: cannot list its temporary files: %s", job.device, job.problem)
             return {FAILURES: 1}
         now, age_s = self._clock.now(), self._settings.temporary_age
         return {SWEPT: self._threads.run(job.device, remove_old, self._fs, job.paths, now, age_s)}
@@ -221,7 +230,7 @@ class ObjectAuditor:
             except DeviceUnavailable as error:
                 self._count_error(counts, address, error)
                 self._counts[job.mode].update(counts)
-                return counts  # The partition stays due.
+                return counts  # The partition remains to be audited.
         self._tick(job)
         self._counts[job.mode].update(counts)
         return counts
@@ -243,7 +252,7 @@ class ObjectAuditor:
         }
 
     def _listed(self, job: AuditJob, counts: Counter[str]) -> list[tuple[str, str]]:
-        """(suffix, hash) of every hash directory of a partition, as far as it can be listed."""
+        """Returns the suffix and hash of every hash directory of a partition that can be listed."""
         try:
             path = DeviceLayout(self._devices.path(job.device)).partition(job.policy_index, job.partition)
         except DeviceUnavailable as error:
@@ -270,7 +279,7 @@ class ObjectAuditor:
         if isinstance(stored, Absent):
             return
         try:
-            reason = self._judged(stored, counts)
+            reason = self._verify_body(stored, counts)
         finally:
             self._threads.release(address.device, stored.close)
         if reason is not None:
@@ -280,10 +289,10 @@ class ObjectAuditor:
         if mode is Mode.ALL:
             self._count_size(stored.size, counts)
             self._threads.run(address.device, self._complete, f"{directory}/{data_name(stored.data_timestamp)}")
-            self._show(stored, directory, counts)
+            self._run_watchers(stored, directory, counts)
 
-    def _judged(self, stored: StoredObject, counts: Counter[str]) -> str | None:
-        """Read the body; what is wrong with it. Raises OSError."""
+    def _verify_body(self, stored: StoredObject, counts: Counter[str]) -> str | None:
+        """Reads the body, and returns its defect or None. Raises OSError."""
         reader = _Reader(stored, self._settings.disk_chunk_size, self._fs)
         device = stored.address.device
         while True:
@@ -293,38 +302,38 @@ class ObjectAuditor:
                 break
             self._wait_for_bytes(device, read_bytes)
         if reader.size != stored.size:
-            return f"it ends after {reader.size} of {stored.size} bytes"
+            return f"the body ends after {reader.size} of {stored.size} bytes"
         problem = body_verdict(stored.headers, md5_hex=reader.md5_hex, crc32c=reader.crc32c)
-        return problem or self._client_doubts(stored, reader.client_checksum)
+        return problem or self._check_client_checksum(stored, reader.client_checksum)
 
-    def _client_doubts(self, stored: StoredObject, found: ClientChecksum | None) -> str | None:
-        """What is wrong by the checksum of an S3 client alone."""
+    def _check_client_checksum(self, stored: StoredObject, found: ClientChecksum | None) -> str | None:
+        """Returns a defect if the S3 client's checksum does not match and is the only evidence about the body."""
         problem = client_verdict(stored.headers, found)
         if problem is None or not has_witness(stored.headers):
             return problem
-        # The bytes are those that were stored. All copies are alike: to set them aside would leave none.
-        _log.error("object=%r device=%s: %s; it stays", stored.address.name, stored.address.device, problem)
+        # The stored bytes are intact and the same on all replicas, so quarantine would remove every copy.
+        _log.error("object=%r device=%s: %s; the object is kept", stored.address.name, stored.address.device, problem)
         return None
 
     def _quarantine(self, address: ObjectAddress, seen: Timestamp, reason: str, counts: Counter[str]) -> None:
         where = self._threads.run(address.device, self._engine.quarantine, address, seen)
         if where is None:
-            return  # It was replaced, or removed, meanwhile.
+            return  # The object was replaced or removed meanwhile.
         counts[QUARANTINED] += 1
         _log.error(
             "device=%s partition=%s hash=%s name=%r: quarantined to %s: %s",
             address.device, address.partition, address.hash_hex, address.name, where, reason,
         )  # fmt: skip
 
-    def _show(self, stored: StoredObject, directory: str, counts: Counter[str]) -> None:
-        """Let the watchers see a good object, and do what one asks for."""
+    def _run_watchers(self, stored: StoredObject, directory: str, counts: Counter[str]) -> None:
+        """Shows an intact object to the watchers, and carries out the first action that one of them requests."""
         for watcher in self._watchers:
             seen = SeenObject(stored.address, stored.data_timestamp, stored.size, stored.headers, directory)
-            verdict = watcher.see(seen)
-            if verdict == QUARANTINE:
-                self._quarantine(stored.address, stored.data_timestamp, "a watcher asked for it", counts)
+            action = watcher.see(seen)
+            if action == QUARANTINE:
+                self._quarantine(stored.address, stored.data_timestamp, "requested by a watcher", counts)
                 return
-            if verdict == DELETE:
+            if action == DELETE:
                 self._threads.run(
                     stored.address.device, self._engine.delete, stored.address, self._tombstone(stored.data_timestamp)
                 )
@@ -332,14 +341,17 @@ class ObjectAuditor:
                 return
 
     def _tombstone(self, data_timestamp: Timestamp) -> Timestamp:
-        """When an object is said to have been deleted: just after it was written. But a tombstone of that date is
-        reclaimed at once if the object is old, and the next replica would bring the object back: so it lives long
-        enough to reach everybody, and is older than any write that could still be on its way."""
+        """Returns the timestamp of a watcher's tombstone, which is normally just after the object's.
+
+        For an old object, such a tombstone would be reclaimed at once, and another replica would restore the object.
+        The timestamp is therefore late enough for the tombstone to reach all replicas, but earlier than any write that
+        could still be in flight.
+        """
         oldest_kept_s = self._clock.now().seconds - self._settings.reclaim_age + TOMBSTONE_LIFE_S
         just_after = Timestamp(data_timestamp.ticks, data_timestamp.offset + 1)
         return max(just_after, Timestamp.from_seconds(max(0.0, oldest_kept_s)))
 
-    # Small things
+    # Helpers
 
     def _clear(self, directory: str) -> int:
         rules = CleaningRules(self._clock.now(), 0.0)
@@ -349,7 +361,7 @@ class ObjectAuditor:
             return 0
 
     def _complete(self, path: str) -> None:
-        """Give the metadata of an old release its missing checksum."""
+        """Adds the missing checksum to metadata that an old release has written."""
         with suppress(FileNotFoundError, metadata.BadMetadata):
             fd = self._fs.open_read(path)
             try:
@@ -369,7 +381,11 @@ class ObjectAuditor:
         counts[FAILURES] += 1
         what = about.hash_hex if isinstance(about, ObjectAddress) else "-"
         _log.error(
-            "device=%s partition=%s hash=%s: not audited, left as it is: %s", about.device, about.partition, what, error
+            "device=%s partition=%s hash=%s: not audited, left unchanged: %s",
+            about.device,
+            about.partition,
+            what,
+            error,
         )
 
     def _tick(self, job: AuditJob) -> None:
@@ -380,7 +396,7 @@ class ObjectAuditor:
         try:
             self._threads.run(job.device, progress.write, now_s)
         except OSError as error:
-            _log.warning("device=%s: the auditor's place cannot be kept: %s", job.device, error)
+            _log.warning("device=%s: cannot save the auditor's progress: %s", job.device, error)
 
     def _wait(self, device: str, mode: Mode) -> None:
         per_second = self._settings.files_per_second if mode is Mode.ALL else self._settings.zero_byte_files_per_second
@@ -396,7 +412,7 @@ class ObjectAuditor:
 
 
 class _Reader:
-    """Reads a body piece by piece and sums it up. advance() is called in native threads, one at a time."""
+    """Reads a body in pieces and computes its checksums. advance() runs in native threads, one call at a time."""
 
     def __init__(self, stored: StoredObject, chunk_bytes: int, fs: Fs) -> None:
         self._stored = stored
@@ -414,13 +430,13 @@ class _Reader:
 
     @property
     def client_checksum(self) -> ClientChecksum | None:
-        """What the body has by the algorithm of the S3 client that sent it."""
+        """The body's checksum, computed with the algorithm of the S3 client that uploaded it."""
         if self._given is None or self._hasher is None:
             return None
         return ClientChecksum(self._given.algorithm, self._hasher.digest())
 
     def advance(self) -> int:
-        """Bytes read; 0 at the end. Raises OSError."""
+        """Reads the next piece, and returns its size, or 0 at the end. Raises OSError."""
         start, body = self.size, self._stored.body
         while self.size - start < READ_AT_ONCE_BYTES:
             chunk = body.pread(self._chunk_bytes, self.size)
@@ -437,7 +453,8 @@ class _Reader:
 
 
 def _hash_directories(partition: str) -> tuple[list[tuple[str, str]], list[OSError]]:
-    """(suffix, hash) of a partition directory, and what went wrong while listing. In a native thread."""
+    """Returns the suffix and hash of each hash directory of a partition, and any listing errors. Runs in a native
+    thread."""
     found: list[tuple[str, str]] = []
     errors: list[OSError] = []
     for suffix in _names(partition, 3, errors):
@@ -446,7 +463,7 @@ def _hash_directories(partition: str) -> tuple[list[tuple[str, str]], list[OSErr
 
 
 def _names(path: str, length: int, errors: list[OSError]) -> list[str]:
-    """Names of so many hex digits, sorted."""
+    """Returns the sorted names in a directory that consist of `length` hex digits."""
     try:
         return sorted(name for name in os.listdir(path) if len(name) == length and _HEX.issuperset(name))
     except (FileNotFoundError, NotADirectoryError):
@@ -458,7 +475,7 @@ def _names(path: str, length: int, errors: list[OSError]) -> list[str]:
 
 @reads(ObjectAuditorSettings)
 def factory(surroundings: Surroundings[ObjectAuditorSettings]) -> ObjectAuditor:
-    """Raises ConfigError for a watcher that is not there or does not like its options."""
+    """Builds the auditor. Raises ConfigError if a watcher is not installed or rejects its options."""
     settings, cluster = surroundings.settings, surroundings.cluster
     context = WatcherContext(cluster.swift_dir, surroundings.devices.root, cluster.secrets, surroundings.clock)
     try:

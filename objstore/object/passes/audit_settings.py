@@ -1,4 +1,4 @@
-"""[object-auditor]: Swift's option names and defaults."""
+"""The settings of [object-auditor]. Names and defaults are Swift's."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from objstore.daemon.settings import LEISURELY, WORKERS_DOC, WORKERS_MAX, Daemon
 
 RSYNC_LEFTOVER_S = 86_400.0
 TEMPORARY_AGE_S_MIN = 3600.0
-"""An upload may take so long between two pieces, whatever an operator thinks."""
+"""The lowest allowed temporary_age, because an upload may pause this long between two pieces."""
 TOMBSTONE_LIFE_S = 86_400.0
-"""How long the tombstone of a watcher's DELETE is kept at least."""
+"""The minimum time for which the tombstone of a watcher's DELETE is kept."""
 
 
 def _age(text: str) -> float:
@@ -44,43 +44,49 @@ _byte_sizes = Kind(_sizes, "numbers of bytes separated by commas")
 
 @dataclass(frozen=True)
 class ObjectAuditorSettings(DaemonSettings):
-    """Compares every object on disk with its checksum, and sets damaged ones aside; empty files are found first."""
+    """Verifies every stored object against its checksum, and quarantines corrupt ones. Zero-byte files are found
+    first."""
 
     OF_NEW_CLUSTER = {"interval": "3600"}
     OF_ONE_MACHINE = LEISURELY
 
     interval: float = setting("30", decimal(0), "Seconds from the start of one pass to the start of the next.")
-    concurrency: int = setting("1", number(1, WORKERS_MAX), f"Devices that are read at once. {WORKERS_DOC}")
-    files_per_second: float = setting("20", decimal(0), "Objects of one device that are read in a second; 0: no limit.")
+    concurrency: int = setting(
+        "1", number(1, WORKERS_MAX), f"Number of drives that are read concurrently. {WORKERS_DOC}"
+    )
+    files_per_second: float = setting("20", decimal(0), "Maximum objects read per second and drive. 0 means no limit.")
     bytes_per_second: float = setting(
-        "10000000", decimal(0), "Bytes of one device that are read in a second; 0: no limit."
+        "10000000", decimal(0), "Maximum bytes read per second and drive. 0 means no limit."
     )
     zero_byte_files_per_second: float = setting(
         "50",
         decimal(0),
-        "Objects looked at in a second by the first part of a pass, which finds files that lost all their bytes; "
-        "0: leave that part out.",
+        "Maximum objects checked per second by the initial scan for zero-byte files. 0 skips that scan.",
     )
     object_size_stats: tuple[int, ...] = setting(
-        "", _byte_sizes, "Sizes by which objects are counted: up to so many bytes each, and larger than the last."
+        "",
+        _byte_sizes,
+        "Upper bounds, in bytes, of the size classes in which objects are counted. Larger objects form one more class.",
     )
     rsync_tempfile_timeout: float = setting(
-        "auto", _age_or_auto, "Age in seconds at which what an interrupted rsync left is removed; auto: a day."
+        "auto",
+        _age_or_auto,
+        "Age in seconds at which the files of an interrupted rsync are removed. auto means one day.",
     )
     temporary_age: float = setting(
         "86400",
         Kind(_temporary_age, "seconds, 3600 or more; 0 leaves them alone"),
-        "Age in seconds at which files in a device's tmp/ are removed: what uploads and database copies left there "
-        "that were cut off.",
+        "Age in seconds at which files in a drive's tmp/ are removed. Interrupted uploads and database transfers "
+        "leave them there.",
     )
     reclaim_age: float = setting(
-        "604800", decimal(TOMBSTONE_LIFE_S), "How long a tombstone is kept. The same on every node."
+        "604800", decimal(TOMBSTONE_LIFE_S), "Seconds for which a tombstone is kept. It must be the same on every node."
     )
     watchers: tuple[str, ...] = setting(
-        "", names, "Plug-ins that see every object: names of entry points, as objstore#dark_data."
+        "", names, "Entry points of plug-ins that inspect every object, such as objstore#dark_data."
     )
     disk_chunk_size: int = setting("65536", number(4096, 1 << 24), "Bytes read from disk at a time.", advanced=True)
-    threads_per_disk: int = setting("1", number(1, 64), "Native threads that read one device.", advanced=True)
+    threads_per_disk: int = setting("1", number(1, 64), "Number of native threads that read one drive.", advanced=True)
 
     @property
     def worker_count(self) -> int:

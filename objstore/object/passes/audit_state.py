@@ -1,10 +1,10 @@
-"""Where an audit of one device goes on after a restart: the partitions it has not looked at yet.
+"""The saved progress of a drive's audit: the partitions that remain after a restart.
 
     <device>/objects[-N]/auditor_status_ALL.json      {"partitions": ["12", "731"]}
     <device>/objects[-N]/auditor_status_ZBF.json
 
-Written at most once a minute and emptied at the end. What stands in it only saves work: a file that is missing, damaged
-or names what is not there makes the audit begin anew. See doc/formats/objects.md.
+The file is written at most once a minute, and emptied at the end of the audit. It only saves work. If it is missing or
+damaged, or names only partitions that do not exist, the audit restarts. See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -21,7 +21,11 @@ SIZE_LIMIT = 64 << 20
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """partitions: still to do; empty when there is nothing to go on with. problem: what is wrong with the file, ""."""
+    """The content of a state file.
+
+    partitions: The remaining partitions. It is empty if there is no audit to resume.
+    problem: The error in the file, or "".
+    """
 
     partitions: tuple[str, ...] = ()
     problem: str = ""
@@ -32,17 +36,17 @@ def state_path(data_directory: str, mode: str) -> str:
 
 
 def load(fs: Fs, path: str) -> Loaded:
-    """Never raises for what a disk or a file says."""
+    """Loads a state file. I/O errors and invalid content are returned as a problem, never raised."""
     try:
         content = fs.content(path)
     except OSError as error:
-        return Loaded(problem=f"{path}: cannot be read ({error.strerror}); the audit begins anew")
+        return Loaded(problem=f"{path}: cannot be read ({error.strerror}); the audit restarts")
     return Loaded() if content is None else parsed(content, path)
 
 
 def parsed(content: bytes, path: str) -> Loaded:
-    """The state in the text of a state file. Pure."""
-    problem = f'{path}: expected {{"partitions": [decimal names]}}; the audit begins anew'
+    """Parses the content of a state file. Pure."""
+    problem = f'{path}: expected {{"partitions": [decimal names]}}; the audit restarts'
     try:
         found = json.loads(content[:SIZE_LIMIT])
     except (ValueError, RecursionError):
@@ -54,22 +58,22 @@ def parsed(content: bytes, path: str) -> Loaded:
 
 
 class Progress:
-    """The remaining partitions of one device, policy and mode. One owner; write() may block."""
+    """The remaining partitions of one drive, policy and mode. It is not thread-safe, and write() may block."""
 
     def __init__(self, fs: Fs, path: str, partitions: Iterable[str], now_s: float) -> None:
-        """now_s: monotonic."""
+        """Starts tracking. `now_s` is monotonic time."""
         self._fs = fs
         self._path = path
         self._remaining = dict.fromkeys(partitions)
         self._written_s = now_s
 
     def done(self, partition: str, now_s: float) -> bool:
-        """Strike a partition off; whether it is time to write()."""
+        """Marks a partition as done, and returns whether write() is due."""
         self._remaining.pop(partition, None)
         return not self._remaining or now_s - self._written_s >= WRITE_INTERVAL_S
 
     def write(self, now_s: float) -> None:
-        """Raises OSError."""
+        """Saves the remaining partitions. Raises OSError."""
         self._written_s = now_s
         self._fs.replace_file(self._path, json.dumps({"partitions": list(self._remaining)}).encode())
 

@@ -1,11 +1,16 @@
-"""The dark-data watcher: finds objects that no listing shows, and so nobody can find and nobody will delete.
+"""The dark-data watcher, which finds objects that appear in no listing, so that no client can find or delete them.
 
-They come about when a delete reached the container but not this copy, and the tombstone was reclaimed before this disk
-came back. But an object also looks like that when its row has not arrived yet, when the container's databases were lost
-or are being rebuilt, or when this node is cut off. So an object is dark only when EVERY primary of its container has
-answered, each from a database that it has, and none has the row; and when it is older than grace_age, and no row of it
-waits on this device to be sent. A 404 without timestamps says that there is no database: that is no evidence, nor is a
-sharded container. Whatever is missing from that, the object is kept.
+Dark data arises when a delete reached the container but not this replica, and the tombstone was reclaimed before this
+drive returned. But an object looks the same if its row has not arrived yet, if the container's databases were lost or
+are being rebuilt, or if this node is partitioned from the others. An object therefore counts as dark only if all of
+these hold:
+
+- Every primary of its container has responded from an existing database, and none has the row.
+- The object is older than grace_age.
+- No update for it is pending on this drive.
+
+A 404 without timestamps means that there is no database, which is not evidence. Neither is the listing of a sharded
+container. In any doubt, the object is kept.
 """
 
 from __future__ import annotations
@@ -40,12 +45,14 @@ _log = logging.getLogger("objstore.object.auditor")
 class DarkDataSettings(Settings):
     """[object-auditor:watcher:objstore#dark_data]"""
 
-    action: str = setting("log", choice("log", "delete", "quarantine"), "What is done with an object no listing shows.")
-    grace_age: float = setting("604800", decimal(0), "Objects younger than so many seconds are left alone.")
+    action: str = setting(
+        "log", choice("log", "delete", "quarantine"), "Action for an object that appears in no listing."
+    )
+    grace_age: float = setting("604800", decimal(0), "Age in seconds below which objects are not checked.")
 
 
 class DarkData:
-    """The watcher. calls, ring: tests bring their own."""
+    """The watcher. Tests pass their own `calls` and `ring`."""
 
     settings_class = DarkDataSettings
 
@@ -57,7 +64,7 @@ class DarkData:
         calls: NodeClient | None = None,
         ring: Callable[[], Ring] | None = None,
     ) -> None:
-        """Raises ValueError for options that cannot be used."""
+        """Creates the watcher. Raises ValueError for invalid options."""
         self._settings, problems = DarkDataSettings.from_pairs(options)
         if problems:
             raise ValueError("; ".join(f"{item.key} = {item.value!r}: expected {item.expected}" for item in problems))
@@ -112,8 +119,11 @@ class DarkData:
 
 
 def verdict(replies: Sequence[Reply | NodeFailure], obj: str, policy_index: int) -> tuple[bool, str]:
-    """(is it dark, why that cannot be told). Pure. obj: the name; the replies are listings of at most that prefix's
-    first row, which is the object itself when there is a row of it."""
+    """Returns whether the object is dark, and the reason if that cannot be determined. Pure.
+
+    replies: Listings with the object's name as the prefix and a limit of 1. If the object has a row, that row is the
+    one listed.
+    """
     if not replies:
         return False, "its container has no primaries"
     unsure = ""
@@ -126,7 +136,7 @@ def verdict(replies: Sequence[Reply | NodeFailure], obj: str, policy_index: int)
 
 
 def _listed(reply: Reply | NodeFailure, policy_index: int) -> tuple[list[object], str]:
-    """(names in a listing, why it is no evidence)."""
+    """Returns the names in a listing, and the reason if the response is not evidence."""
     if isinstance(reply, NodeFailure):
         return [], reply.reason
     where = name_of(reply.node)
@@ -151,18 +161,18 @@ def _listed(reply: Reply | NodeFailure, policy_index: int) -> tuple[list[object]
 
 
 def _names(body: bytes) -> list[object]:
-    """Raises BadRequest for a body that is not a listing."""
+    """Returns the names in a JSON listing. Raises BadRequest if the body is not one."""
     try:
         found = json.loads(body or b"[]")
     except (ValueError, RecursionError):
-        raise BadRequest("an answer that is not JSON") from None
+        raise BadRequest("the response is not JSON") from None
     if not isinstance(found, list) or not all(isinstance(item, dict) for item in found):
-        raise BadRequest("an answer that is not a listing")
+        raise BadRequest("the response is not a listing")
     return [item.get("name") for item in found]
 
 
 def _is_row_waiting(devices_root: str, address: ObjectAddress) -> bool:
-    """Whether an async pending of the object lies on its device; also True when that cannot be told."""
+    """Returns whether the object has an async pending on its drive. Returns True if that cannot be determined."""
     directory = f"{DeviceLayout(f'{devices_root}/{address.device}').pending(address.policy_index)}/{address.suffix}"
     try:
         return any(name.startswith(address.hash_hex) for name in os.listdir(directory))

@@ -1,8 +1,9 @@
-"""How objects of a partition get to another node: by rsync where that can be had and is worth it, else in-band.
+"""Transfers a partition's objects to a peer, by rsync if that is available and the transfer is large, and by ssync
+otherwise.
 
-bring() is for primaries among themselves; confirm() is for a handoff that goes when it hears that all is there, and
-so asks in-band in any case. A node that serves no rsync module is spoken to in-band for the rest of the pass; one whose
-rsync is busy, for this delivery alone.
+bring() serves replication between primaries. confirm() serves a handoff, which removes its replica once the peer has
+confirmed it, and so always requests the confirmation by ssync. If a peer serves no rsync module, ssync is used for the
+rest of the pass. If its rsync is busy, ssync is used for that transfer only.
 """
 
 from __future__ import annotations
@@ -31,12 +32,17 @@ from objstore.storage.partitions import PartitionPlaces
 from objstore.storage.replica import Replica, body_bytes, inventory
 
 _log = logging.getLogger("objstore.object-replicator")
-BETTER_IN_BAND = NodeFailure("rsync does not take it")
+BETTER_IN_BAND = NodeFailure("rsync is unavailable")
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """counts: what was done. confirmed: hashes that the node has confirmed. failure: None when all went well."""
+    """The result of a transfer.
+
+    counts: The work done.
+    confirmed: The hashes that the peer has confirmed.
+    failure: The error, or None.
+    """
 
     counts: Counter[str] = field(default_factory=Counter)
     confirmed: frozenset[str] = frozenset()
@@ -45,7 +51,7 @@ class Delivery:
 
 @dataclass(frozen=True, slots=True)
 class Small:
-    """What goes in-band in any case: at most so many objects, of at most so many bytes together."""
+    """The number of objects and their total size up to which a transfer always uses ssync."""
 
     objects: int = SMALL_OBJECTS
     bytes: int = SMALL_BYTES
@@ -53,8 +59,12 @@ class Small:
 
 @dataclass
 class Deliverer:
-    """rsync: None: in-band only. bandwidth_kb_s: of bodies in one conversation, as rsync has it of one push; 0: no
-    limit. sleep: green."""
+    """The transports of the object replicator.
+
+    rsync: None to use only ssync.
+    bandwidth_kb_s: The limit for the bodies of one ssync session, like rsync's limit for one transfer. 0 means none.
+    sleep: A green sleep function.
+    """
 
     engine: Engine
     places: PartitionPlaces
@@ -71,7 +81,8 @@ class Deliverer:
     _without_rsync: set[tuple[str, int]] = field(default_factory=set)
 
     def bring(self, node: Node, device: str, subject: Subject, suffixes: Sequence[str]) -> Delivery:
-        """Everything of these suffixes that the node lacks. Raises DeviceUnavailable, OSError: of the device here."""
+        """Pushes everything in these suffixes that the peer lacks. Raises DeviceUnavailable or OSError for the local
+        drive."""
         counts: Counter[str] = Counter()
         path = self.places.path(device, subject.policy_index, subject.partition)
         found = ((suffix, self.threads.run(device, inventory, path, suffix)) for suffix in suffixes)
@@ -81,16 +92,17 @@ class Deliverer:
             if pushed is not BETTER_IN_BAND:
                 return Delivery(counts, failure=pushed)
         for batch in itertools.chain(first, batches(found)):
-            outcome = self._converse(node, device, subject, batch, counts)
+            outcome = self._run_ssync(node, device, subject, batch, counts)
             if outcome.failure is not None:
                 return Delivery(counts, failure=outcome.failure)
         return Delivery(counts)
 
     def confirm(self, node: Node, device: str, subject: Subject, batch: Sequence[Replica]) -> Delivery:
-        """Have a node confirm that it has these objects, after bringing it what it lacks. Raises as bring()."""
+        """Pushes the objects that the peer lacks, and has it confirm the whole batch. Raises the same errors as
+        bring()."""
         counts: Counter[str] = Counter()
         uses_rsync = self._uses_rsync(node)
-        first = self._converse(node, device, subject, batch, counts, is_confirming=True, sends=not uses_rsync)
+        first = self._run_ssync(node, device, subject, batch, counts, is_confirming=True, sends=not uses_rsync)
         lacking = [replica for replica in batch if replica.hash_hex not in first.in_sync]
         if first.failure is not None or not lacking:
             return _delivered(counts, first.in_sync, first.failure)
@@ -100,16 +112,16 @@ class Deliverer:
             pushed = self._push(node, device, subject, wanting, counts)
             if pushed not in (None, BETTER_IN_BAND):
                 return Delivery(counts, first.in_sync, pushed)
-        # What was sent is asked for once more: only that answer says that it can be read there, and stays.
-        second = self._converse(node, device, subject, lacking, counts, is_confirming=True)
+        # Sent objects are offered again, because only that response proves that they are readable and durable there.
+        second = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True)
         confirmed = first.in_sync | second.in_sync
         if second.sent and second.failure is None:
-            third = self._converse(node, device, subject, lacking, counts, is_confirming=True, sends=False)
+            third = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True, sends=False)
             return _delivered(counts, confirmed | third.in_sync, third.failure)
         return _delivered(counts, confirmed, second.failure)
 
     def forget_failures(self) -> None:
-        """A new pass tries everything again."""
+        """Forgets which peers lack rsync, so that the next pass tries it again."""
         self._without_rsync.clear()
 
     def _is_small(self, device: str, path: str, replicas: Sequence[Replica]) -> bool:
@@ -123,7 +135,8 @@ class Deliverer:
     def _push(
         self, node: Node, device: str, subject: Subject, suffixes: Sequence[str], counts: Counter[str]
     ) -> NodeFailure | None:
-        """By rsync; None when it is done, BETTER_IN_BAND where the node's rsync is absent or busy, else what failed."""
+        """Pushes by rsync. Returns None on success, USE_SSYNC if the peer's rsync is absent or busy, and the failure
+        otherwise."""
         assert self.rsync is not None, "only called where rsync is used"
         path = self.places.path(device, subject.policy_index, subject.partition)
         is_far = self.region_of_here is not None and node.region != self.region_of_here
@@ -142,16 +155,16 @@ class Deliverer:
         counts["files"] += pushed.file_count
         if pushed.has_no_daemon:
             self._without_rsync.add(node.replication_address)
-            _log.warning("node=%s: no rsync, going in-band: %s", name_of(node), pushed.failure)
+            _log.warning("node=%s: no rsync daemon, using ssync: %s", name_of(node), pushed.failure)
             return BETTER_IN_BAND
         if pushed.is_busy:
-            _log.info("node=%s: rsync is busy, going in-band this time: %s", name_of(node), pushed.failure)
+            _log.info("node=%s: rsync is busy, using ssync for this transfer: %s", name_of(node), pushed.failure)
             return BETTER_IN_BAND
-        # Even after a failure: some files may have arrived, of which the other node does not know.
+        # Rehash even after a failure, because some files may have arrived without the peer's knowledge.
         failure = self.calls.rehash(node, subject.policy_index, subject.partition, suffixes)
         return NodeFailure(f"{name_of(node)}: {pushed.failure}") if pushed.failure else failure
 
-    def _converse(
+    def _run_ssync(
         self,
         node: Node,
         device: str,

@@ -1,13 +1,15 @@
-"""The object expirer: removes objects whose X-Delete-At has passed, by the queue their writers left.
+"""The object expirer, which deletes objects whose X-Delete-At has passed.
 
-The queue is the account .expiring_objects: a container per day and hundredth of the names, an entry per object. A pass
-has a job for each hundredth; which containers of it are this node's business is decided by daemon/share.py, so nodes
-need not be numbered, and who is down is stood in for. For every entry that is due the newest replica is asked, the
-object is deleted as of its X-Delete-At, and only when that is confirmed the entry is removed from its container.
-Several objects go together, past the proxy (expire_together.py).
+Writes record expiry times in a queue, the account .expiring_objects. It has 100 containers per day, over which object
+names are spread, and one entry per object. A pass has one job for each of these 100 slices. daemon/share.py decides
+which containers this node handles, so nodes need no numbers, and a node that is down is covered by another.
 
-Whatever is cut off is done again by the next pass: an object already deleted is recognised by its tombstone.
-See doc/formats/objects.md. Source: tests/vectors/wire/expirer.jsonl.
+For each due entry, the expirer checks the newest replica, and deletes the object with its X-Delete-At as the timestamp.
+It removes the entry only after the deletion is confirmed. Where possible, it deletes objects in batches without the
+proxy (object/passes/expire_together.py).
+
+The next pass repeats any interrupted work, and recognizes an already deleted object by its tombstone. See
+doc/formats/objects.md. Source: tests/vectors/wire/expirer.jsonl.
 """
 
 from __future__ import annotations
@@ -49,33 +51,36 @@ from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
 
 SLICES = 100
-"""Jobs of a pass: the queue spreads each day over as many containers."""
+"""The number of jobs in a pass, which equals the number of queue containers per day."""
 AT_ONCE = 200
-"""Entries that are done together; those whose objects are gone are removed in one request."""
+"""The number of entries per batch. The finished entries of a batch are removed in one request."""
 _log = logging.getLogger("objstore.object.expirer")
 
 
 class QueueRemover(Protocol):
-    """peers.queue_rows.QueueRows, as far as it is used here."""
+    """The part of peers.queue_rows.QueueRows that the expirer uses."""
 
     def remove(self, account: str, container: str, rows: list[Removal], *, one_by_one: bool = False) -> bool: ...
 
 
 class Together(Protocol):
-    """expire_together.TogetherExpirer, as far as it is used here."""
+    """The part of BatchExpirer that the expirer uses."""
 
     def expire(self, tasks: Mapping[Task, int], now_s: float) -> dict[Task, Verdict]: ...
 
 
 @dataclass(frozen=True, slots=True)
 class ExpireJob(Job):
-    """The queue containers whose number ends like this."""
+    """The queue containers whose number modulo SLICES equals `slice`."""
 
     slice: int
 
 
 class ObjectExpirer:
-    """The Pass of the objstore-object-expirer. rank(container): how many nodes come before this one (share.py)."""
+    """The Pass of the object expirer.
+
+    rank: Returns the number of nodes that precede this one for a queue container (daemon/share.py).
+    """
 
     name = "object-expirer"
 
@@ -89,8 +94,11 @@ class ObjectExpirer:
         together: Together | None = None,
         lead_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """together: None: everything goes through the proxy. lead_s: how far the clock is ahead of the others, asked
-        once a pass. Raises ValueError for a delay_reaping_… that makes no sense."""
+        """Creates the expirer. Raises ValueError for an invalid delay_reaping_* setting.
+
+        together: The batch expirer, or None to send every request through the proxy.
+        lead_s: Returns how far this node's clock is ahead of the others. It is called once per pass.
+        """
         self._settings = settings
         self._client = client
         self._queue = queue
@@ -119,10 +127,10 @@ class ObjectExpirer:
         counts: Counter[str] = Counter()
         for container in self._due(counts):
             if int(container) % SLICES == job.slice:
-                # Numbered daemons share by entry, and have nobody to stand in for them.
+                # Numbered daemons split the work by entry, and do not take over from each other.
                 rank = 0 if self._settings.processes else self._rank(container)
                 try:
-                    self._work_off(container, rank, counts)
+                    self._process_container(container, rank, counts)
                 except ListingFailed as error:
                     self._count_unlisted(error, counts)
         return counts
@@ -136,10 +144,10 @@ class ObjectExpirer:
     # The queue
 
     def _due(self, counts: Counter[str]) -> list[str]:
-        """Names of the containers that may hold something due, the oldest first; asked for once a pass."""
+        """Returns the queue containers that may hold due entries, oldest first. They are listed once per pass."""
         with self._listing:
             if self._containers is None:
-                self._look_at_other_clocks()
+                self._compare_clocks()
                 self._containers = []
                 now_s = self._now_s()
                 try:
@@ -150,39 +158,43 @@ class ObjectExpirer:
                     self._count_unlisted(error, counts)
             return self._containers
 
-    def _look_at_other_clocks(self) -> None:
+    def _compare_clocks(self) -> None:
         lead_s = self._measured_lead_s()
         if lead_s and not self._lead_s:
             _log.error(
-                "this node's clock is %.0f s ahead of the others: only what is due by theirs is deleted; have it set "
-                "by chrony or systemd-timesyncd",
+                "this node's clock is %.0f s ahead of the others, so expiry follows their clocks; synchronize it "
+                "with chrony or systemd-timesyncd",
                 lead_s,
             )
         self._lead_s = lead_s
 
     def _now_s(self) -> float:
-        """Unix seconds, by which it is decided what is due: never ahead of what the other nodes say, because an object
-        that is deleted too early is lost."""
+        """Returns the Unix time that decides what is due.
+
+        It is never ahead of the other nodes' clocks, because an object that is deleted too early is lost.
+        """
         return self._clock.now().seconds - self._lead_s
 
-    def _work_off(self, container: str, rank: int, counts: Counter[str]) -> None:
-        """Everything due in one container. rank: 0 takes what is due, others what has been due for a while.
+    def _process_container(self, container: str, rank: int, counts: Counter[str]) -> None:
+        """Processes the due entries of one container. Raises ListingFailed.
 
-        Raises ListingFailed."""
+        rank: If it is 0, all due entries are processed. Otherwise, only those that are overdue by `rank` times
+        TAKEOVER_S are.
+        """
         until_s = int(self._now_s() - rank * TAKEOVER_S)
         is_seen = False
         for page in self._client.pages(f"/v1/{self._account}/{container}", f"{max(0, until_s) + 1:010d}"):
             is_seen = True
             due = [task for row in page.rows if (task := self._task(container, row)) is not None]
             for start in range(0, len(due), AT_ONCE):
-                gone = self._do_all(due[start : start + AT_ONCE], counts)
+                gone = self._expire_all(due[start : start + AT_ONCE], counts)
                 now = self._clock.now()
                 self._remove(container, [Removal(task.entry, now) for task in gone], page.is_sharded, counts)
         if not is_seen and not rank:
             self._drop_if_past(container)
 
     def _task(self, container: str, row: dict[str, Any]) -> Task | None:
-        """The task of a row; None when it is not due, or another daemon's."""
+        """Returns the task of a row, or None if it is not due or belongs to another daemon."""
         settings = self._settings
         entry = str(row.get("name", ""))
         task = task_of(entry, str(row.get("content_type", "")))
@@ -194,73 +206,75 @@ class ObjectExpirer:
 
     def _remove(self, container: str, done: list[Removal], is_sharded: bool, counts: Counter[str]) -> None:
         if done and not self._queue.remove(self._account, container, done, one_by_one=is_sharded):
-            _log.warning("container=%s: no server took the removal of %d entries; later again", container, len(done))
+            _log.warning("container=%s: no server accepted the removal of %d entries; will retry", container, len(done))
             counts[FAILURES] += 1
 
     @staticmethod
     def _count_unlisted(error: ListingFailed, counts: Counter[str]) -> None:
-        _log.warning("%s: the queue cannot be listed; later again", error)
+        _log.warning("%s: the queue cannot be listed; will retry", error)
         counts[FAILURES] += 1
 
     def _drop_if_past(self, container: str) -> None:
-        """Remove an empty container of a day long past. A server that still holds an entry refuses, and entries that
-        come late bring it back."""
+        """Deletes an empty container of a day long past.
+
+        A server that still holds an entry refuses the deletion, and late entries recreate the container.
+        """
         past_s = self._now_s() - 2 * self._settings.expiring_objects_container_divisor
         if int(container) < past_s - SLICES:
             self._client.request("DELETE", f"/v1/{self._account}/{container}").discard()
 
-    # Many objects
+    # Batches
 
-    def _do_all(self, tasks: Sequence[Task], counts: Counter[str]) -> list[Task]:
-        """Have objects deleted; those whose entries can go."""
+    def _expire_all(self, tasks: Sequence[Task], counts: Counter[str]) -> list[Task]:
+        """Deletes the tasks' objects, and returns the tasks whose entries can be removed."""
         gone: list[Task] = []
-        verdicts = self._do_together(tasks)
+        results = self._expire_batch(tasks)
         for task in tasks:
-            verdict = verdicts.get(task) or self._do(task)
-            counts[verdict.value] += 1
-            if verdict in (Verdict.DONE, Verdict.DROPPED):
+            result = results.get(task) or self._expire(task)
+            counts[result.value] += 1
+            if result in (Verdict.DONE, Verdict.DROPPED):
                 gone.append(task)
         return gone
 
-    def _do_together(self, tasks: Sequence[Task]) -> dict[Task, Verdict]:
-        """Run the tasks without the proxy, many at once; the verdicts of those for which that was possible."""
+    def _expire_batch(self, tasks: Sequence[Task]) -> dict[Task, Verdict]:
+        """Runs the tasks as a batch without the proxy, and returns the results of those for which that was possible."""
         if self._together is None or len(tasks) < 2:
             return {}
-        homes = {names: self._policy_of(names) for names in {(task.account, task.container) for task in tasks}}
-        located = {task: home for task in tasks if (home := homes[task.account, task.container]) is not None}
+        policies = {names: self._policy_of(names) for names in {(task.account, task.container) for task in tasks}}
+        located = {task: policy for task in tasks if (policy := policies[task.account, task.container]) is not None}
         self._pause(len(located))
         return self._together.expire(located, self._now_s())
 
     def _policy_of(self, names: tuple[str, str]) -> int | None:
-        """Where the container's objects lie; None when that cannot be told, or its rows may belong to a shard. Asked
-        once a pass: an object that is not found there stays, with its entry, for the next."""
+        """Returns the container's policy, or None if it is unknown or the container may be sharded.
+
+        The result is cached for the pass. If an object is not found in that policy, it and its entry remain for the
+        next pass.
+        """
         if names not in self._policies:
             response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
             response.discard()
             self._policies[names] = home_of(response.status, response.headers)
         return self._policies[names]
 
-    # One object
+    # Single objects
 
-    def _do(self, task: Task) -> Verdict:
-        """Have the object deleted by way of the proxy."""
+    def _expire(self, task: Task) -> Verdict:
+        """Deletes the object through the proxy."""
         self._pause()
-        verdict = self._look(task)
-        return self._delete(task) if verdict is Verdict.DELETE else verdict
+        result = self._check_object(task)
+        return self._delete(task) if result is Verdict.DELETE else result
 
-    def _look(self, task: Task) -> Verdict:
+    def _check_object(self, task: Task) -> Verdict:
         headers = {"X-Newest": "true", OPEN_EXPIRED: "true"}
         response = self._client.request("HEAD", task.path, headers=headers)
         response.discard()
-        verdict = look_verdict(task, response.status, response.headers, self._age_s(task), self._settings.reclaim_age)
-        if (
-            verdict is Verdict.DONE
-            and response.status == HTTPStatus.NOT_FOUND
-            and is_of_expirer(task, response.headers)
-        ):
-            # Whoever deleted it may have been cut off before the container heard of it: the same DELETE tells it again.
+        result = look_verdict(task, response.status, response.headers, self._age_s(task), self._settings.reclaim_age)
+        if result is Verdict.DONE and response.status == HTTPStatus.NOT_FOUND and is_of_expirer(task, response.headers):
+            # The earlier deletion may have been interrupted before the container update. The same DELETE sends it
+            # again.
             return Verdict.DONE if self._delete(task) is not Verdict.FAILED else Verdict.FAILED
-        return verdict
+        return result
 
     def _delete(self, task: Task) -> Verdict:
         headers = expiration(task.at, is_unconditional=task.is_unconditional)

@@ -1,5 +1,4 @@
-"""What the expirer makes of the answers about an object that an entry of the queue names. Pure.
-See doc/formats/objects.md."""
+"""The expirer's interpretation of the responses about a queued object. Pure. See doc/formats/objects.md."""
 
 from __future__ import annotations
 
@@ -15,24 +14,25 @@ from objstore.wire.times import timestamp_in
 
 class Verdict(Enum):
     DONE = "success"
-    """The object is gone: the entry can go."""
+    """The object is gone, so the entry can be removed."""
     DROPPED = "dropped"
-    """Nothing was found for so long that nothing will be."""
+    """The object has been missing for longer than reclaim_age, so the entry can be removed."""
     LATER = "missing"
-    """Nothing known, or changed: the entry stays."""
+    """The object is missing or its expiry has changed, so the entry stays."""
     FAILED = "failures"
     DELETE = "delete"
-    """It is there, and expired: delete it."""
+    """The object exists and has expired, so it must be deleted."""
 
 
 def look_verdict(task: Task, status: int, headers: Mapping[str, str], age_s: float, reclaim_age_s: float) -> Verdict:
-    """Of the newest replica's answer to a HEAD that opens expired objects.
+    """Interprets the newest replica's response to a HEAD that can see expired objects.
 
-    A replica that was away when the expiry was changed would still accept the old one, and its tombstone would end the
-    object everywhere: so the newest is asked before any is deleted."""
+    A replica that missed a change of the expiry time would still accept the old one, and its tombstone would delete the
+    object everywhere. The expirer therefore checks the newest replica before it deletes any.
+    """
     if is_success(status):
         if timestamp_in(headers, WRITTEN) >= task.at:
-            return Verdict.DONE  # Written again since; if that expires, it has an entry of its own.
+            return Verdict.DONE  # The object was overwritten. If the new one expires, it has its own entry.
         if task.is_unconditional or _seconds(headers.get("x-delete-at")) == task.at.ticks // 100_000:
             return Verdict.DELETE
         return _missing(age_s, reclaim_age_s)
@@ -44,13 +44,15 @@ def look_verdict(task: Task, status: int, headers: Mapping[str, str], age_s: flo
 
 
 def is_of_expirer(task: Task, headers: Mapping[str, str]) -> bool:
-    """Whether a tombstone is the one that an expirer writes for the task. An expirer may have been cut off
-    before it removed the row from the container, and nobody else will."""
+    """Returns whether a tombstone is the one that an expirer writes for this task.
+
+    That expirer may have been interrupted before it removed the container's row, and no other process will remove it.
+    """
     return timestamp_in(headers, CHANGED) == task.at
 
 
 def delete_verdict(status: int, age_s: float, reclaim_age_s: float) -> Verdict:
-    """The verdict on a task after the answer to its DELETE."""
+    """Interprets the response to a task's DELETE."""
     if is_success(status) or status == HTTPStatus.CONFLICT:
         return Verdict.DONE
     if status in (HTTPStatus.NOT_FOUND, HTTPStatus.PRECONDITION_FAILED):
@@ -59,8 +61,7 @@ def delete_verdict(status: int, age_s: float, reclaim_age_s: float) -> Verdict:
 
 
 def home_of(status: int, headers: Mapping[str, str]) -> int | None:
-    """The policy of a container's objects, of the answer to a HEAD; None for none, or one whose rows may lie in
-    shards."""
+    """Returns a container's policy from its HEAD response, or None if it is unknown or the container may be sharded."""
     return known_policy(headers) if is_success(status) and not may_be_sharded(headers) else None
 
 

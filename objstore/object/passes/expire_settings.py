@@ -1,4 +1,4 @@
-"""[object-expirer]: Swift's option names, and its defaults but where a doc says why not."""
+"""The settings of [object-expirer]. Names are Swift's, as are the defaults unless noted."""
 
 from __future__ import annotations
 
@@ -15,10 +15,11 @@ DELAY_PREFIX = "delay_reaping_"
 
 @dataclass(frozen=True)
 class ObjectExpirerSettings(DaemonSettings):
-    """Removes objects whose X-Delete-At has passed. The nodes of a cluster share the work by themselves.
+    """Deletes objects whose X-Delete-At has passed. The nodes of a cluster share the work automatically.
 
-    delay_reaping_ACCOUNT = SECONDS and delay_reaping_ACCOUNT/CONTAINER = SECONDS keep expired objects for longer
-    (nobody but an operator can read them); names are quoted as in URLs."""
+    delay_reaping_ACCOUNT = SECONDS and delay_reaping_ACCOUNT/CONTAINER = SECONDS keep expired objects for longer. Only
+    an operator can read them during that time. Names are percent-encoded, as in URLs.
+    """
 
     OF_NEW_CLUSTER = {"interval": "30"}
 
@@ -30,32 +31,42 @@ class ObjectExpirerSettings(DaemonSettings):
     concurrency: int = setting(
         "16",
         number(1, 1024),
-        "How many containers of the queue are worked off at once: removals share requests and commits (Swift: 1).",
+        "Number of queue containers processed concurrently, so that deletions share requests and commits (Swift: 1).",
     )
     tasks_per_second: float = setting(
-        "500", decimal(0), "Objects that one node removes in a second; 0: no limit (Swift: 50)."
+        "500", decimal(0), "Maximum objects that one node deletes per second. 0 means no limit (Swift: 50)."
     )
     reclaim_age: float = setting(
-        "604800", decimal(0), "Age at which an entry whose object cannot be found is dropped. The same on every node."
+        "604800",
+        decimal(0),
+        "Age at which an entry whose object cannot be found is dropped. It must be the same on every node.",
     )
-    dequeue_from_legacy: bool = setting("yes", boolean, "no: leave the queue .expiring_objects to other nodes.")
+    dequeue_from_legacy: bool = setting("yes", boolean, "If no, leave the queue .expiring_objects to other nodes.")
     processes: int = setting(
-        "0", number(0), "Share the work among so many daemons, each with its own `process`; 0: all nodes share it."
+        "0",
+        number(0),
+        "Number of daemons that split the work, each with its own `process`. With 0, all nodes share it automatically.",
     )
-    process: int = setting("0", number(0), "Which of these this one is, from 0.")
+    process: int = setting("0", number(0), "This daemon's number among `processes`, starting at 0.")
     internal_client_conf_path: str = setting(
-        "", text, "An internal-client.conf with the pipeline to use; empty: the proxy alone."
+        "", text, "Path of an internal-client.conf with the pipeline to use. If empty, the bare proxy is used."
     )
     expiring_objects_account_name: str = setting(
-        "expiring_objects", text, "Account of the queue, without its dot.", advanced=True
+        "expiring_objects", text, "Account of the expiry queue, without the leading dot.", advanced=True
     )
     expiring_objects_container_divisor: int = setting(
-        "86400", number(1), "Seconds of expiry per container of the queue. The same everywhere.", advanced=True
+        "86400",
+        number(1),
+        "Seconds covered by each container of the expiry queue. It must be the same on every node.",
+        advanced=True,
     )
 
 
 def delays_of(extra: Mapping[str, str]) -> tuple[dict[tuple[str, str], float], list[str]]:
-    """({(account, container): seconds}, problems) of the delay_reaping_ keys; container is "" for a whole account."""
+    """Parses the delay_reaping_* keys. Returns the delays by account and container, and the errors.
+
+    The container is "" for a delay that applies to a whole account.
+    """
     found: dict[tuple[str, str], float] = {}
     problems: list[str] = []
     for key, value in extra.items():

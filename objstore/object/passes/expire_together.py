@@ -1,18 +1,19 @@
-"""Expired objects removed together: straight to their object servers, the rows of a container in one request.
+"""Batch deletion of expired objects, directly on their object servers and with one container update per container.
 
-What the proxy does for one object (expire.py) takes the daemon longer than the servers take to do it, and a row for
-each object longer still. So where everything is as it should be (the container is not sharded, all primaries of an
-object answer and say the same of it) the daemon asks and deletes by itself:
+Deleting one object through the proxy (object/passes/expire.py) costs the daemon more than it costs the servers, and a
+separate row for each object costs even more. The daemon therefore bypasses the proxy if the container is not sharded
+and all primaries of an object respond consistently:
 
-    1. every primary is asked about the object, as the proxy would ask for the newest (expire_plan.look_verdict)
-    2. every primary deletes it, if its X-Delete-At still is what the entry says
-    3. the rows go to the container's primaries in one UPDATE, and a quorum of them must take it
-    4. only then may the caller remove the entries
+1. It checks the object on every primary, as the proxy would for X-Newest (object/passes/expire_plan.py).
+2. Every primary deletes the object, if its X-Delete-At still matches the entry.
+3. The rows go to the container's primaries in one UPDATE, which a quorum must accept.
+4. Only then may the caller remove the entries.
 
-Questions about many objects go to a server in one request where it takes that (peers/batch_client): the request around
-each cost both sides more than the answer. Whatever answers otherwise is left to the proxy, which knows of handoffs and
-of rows to be sent later. A crash after 2 leaves entries whose objects have the very tombstone that 2 writes: their rows
-are sent (again) by the next pass.
+Requests about many objects are combined into one if the server supports that (peers/batch_client.py), because the HTTP
+overhead of each exceeds its work on both sides. Objects with any other response are left to the proxy, which handles
+handoffs and deferred updates. A crash after step 2 leaves entries whose objects have that step's tombstone, and the
+next pass sends their rows.
+
 See doc/formats/objects.md and doc/formats/servers.md.
 """
 
@@ -40,15 +41,15 @@ from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
 
 TASKS_AT_ONCE = 40
-"""Objects of one group: a question about each goes to every one of its primaries."""
+"""The number of objects in one group. Each is checked on all of its primaries."""
 GROUPS_AT_ONCE = 2
-"""Groups that one process has under way."""
+"""The number of groups that one process handles concurrently."""
 CONTAINERS_AT_ONCE = 16
-"""Of a call, whose rows are being removed."""
+"""The number of containers whose rows one call removes concurrently."""
 
 
 class RowRemover(Protocol):
-    """peers.queue_rows.QueueRows, as far as it is used here."""
+    """The part of peers.queue_rows.QueueRows that this module uses."""
 
     def remove(
         self, account: str, container: str, rows: list[Removal], *, policy_index: int = 0, by_quorum: bool = False
@@ -57,14 +58,21 @@ class RowRemover(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What all primaries say of a task's object. has_row: its row may still stand in the container."""
+    """The result on which all primaries of a task's object agree.
+
+    has_row: Whether the container may still list the object.
+    """
 
     verdict: Verdict
     has_row: bool = False
 
 
 class TogetherExpirer:
-    """ring: of a policy, None for an unknown one. reclaim_age_s: as of the pass. One per process."""
+    """The batch expirer of one process.
+
+    ring: Returns a policy's ring, or None for an unknown policy.
+    reclaim_age_s: The expirer's reclaim_age.
+    """
 
     def __init__(
         self,
@@ -79,27 +87,29 @@ class TogetherExpirer:
         self._secrets = secrets
         self._rows = rows
         self._reclaim_age_s = reclaim_age_s
-        self._room = green.Semaphore(GROUPS_AT_ONCE)
+        self._slots = green.Semaphore(GROUPS_AT_ONCE)
 
     def expire(self, tasks: Mapping[Task, int], now_s: float) -> dict[Task, Verdict]:
-        """What became of them; those that are missing are the proxy's. tasks: with the policy in which their objects
-        lie; their containers are not sharded."""
+        """Runs the tasks and returns their results. Tasks without a result must go through the proxy.
+
+        tasks: The tasks, each with its object's policy index. Their containers must not be sharded.
+        """
         located = [
             _Located.of(task, policy_index, ring, self._secrets)
             for task, policy_index in tasks.items()
             if (ring := self._ring(policy_index)) is not None and ring.next_part_power is None
         ]
-        findings: dict[_Located, Finding] = {}
+        results: dict[_Located, Finding] = {}
         for start in range(0, len(located), TASKS_AT_ONCE):
-            with self._room:
-                findings |= self._group(located[start : start + TASKS_AT_ONCE], now_s)
-        unreported = self._unreported([each for each, outcome in findings.items() if outcome.has_row])
+            with self._slots:
+                results |= self._group(located[start : start + TASKS_AT_ONCE], now_s)
+        unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row])
         return {
-            each.task: Verdict.FAILED if each in unreported else outcome.verdict for each, outcome in findings.items()
+            each.task: Verdict.FAILED if each in unreported else outcome.verdict for each, outcome in results.items()
         }
 
     def _unreported(self, gone: Sequence[_Located]) -> set[_Located]:
-        """Remove their rows; those whose containers did not take that."""
+        """Removes the objects' rows, and returns the objects whose containers did not accept that."""
         by_container: dict[tuple[str, str, int], list[_Located]] = {}
         for each in gone:
             by_container.setdefault((each.task.account, each.task.container, each.policy_index), []).append(each)
@@ -108,43 +118,45 @@ class TogetherExpirer:
         return {each for some, is_removed in zip(groups, are_removed, strict=True) if not is_removed for each in some}
 
     def _remove_rows(self, gone: Sequence[_Located]) -> bool:
-        """Of one container."""
+        """Removes the rows of one container."""
         first, rows = gone[0], [Removal(each.task.obj, each.task.at) for each in gone]
         names = first.task.account, first.task.container
         return self._rows.remove(*names, rows, policy_index=first.policy_index, by_quorum=True)
 
     def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, Finding]:
-        """What is known of them, and those deleted that all primaries agree are to go."""
-        looks = self._ask(group, "HEAD", lambda _: {OPEN_EXPIRED: "true"})
-        findings = {
+        """Checks a group of objects, deletes those that are due on all primaries, and returns the results."""
+        heads = self._send_to_primaries(group, "HEAD", lambda _: {OPEN_EXPIRED: "true"})
+        results = {
             each: found
-            for each, answers in zip(group, looks, strict=True)
-            if (found := self._finding(each.task, answers, now_s)) is not None
+            for each, responses in zip(group, heads, strict=True)
+            if (found := self._agreed_result(each.task, responses, now_s)) is not None
         }
-        due = [each for each, found in findings.items() if found.verdict is Verdict.DELETE]
-        for each, answers in zip(due, self._ask(due, "DELETE", lambda task: expiration(task.at)), strict=True):
-            if all(isinstance(answer, Reply) and answer.is_success for answer in answers):
-                findings[each] = Finding(Verdict.DONE, has_row=True)
+        due = [each for each, found in results.items() if found.verdict is Verdict.DELETE]
+        for each, responses in zip(
+            due, self._send_to_primaries(due, "DELETE", lambda task: expiration(task.at)), strict=True
+        ):
+            if all(isinstance(response, Reply) and response.is_success for response in responses):
+                results[each] = Finding(Verdict.DONE, has_row=True)
             else:
-                del findings[each]
-        return findings
+                del results[each]
+        return results
 
-    def _ask(
+    def _send_to_primaries(
         self, group: Sequence[_Located], method: str, headers: Callable[[Task], Mapping[str, str]]
     ) -> list[list[Reply | NodeFailure]]:
-        """What the primaries of each answer."""
-        questions = []
+        """Sends a request to the primaries of each object, and returns the responses per object."""
+        queries = []
         for each in group:
             lines = [of_policy(each.policy_index)]
             lines += [(title(name), value) for name, value in headers(each.task).items()]
-            questions += [Question(node, method, each.path, lines) for node in each.nodes]
-        answers = iter(self._client.ask(questions))
-        return [[next(answers) for _ in each.nodes] for each in group]
+            queries += [Question(node, method, each.path, lines) for node in each.nodes]
+        responses = iter(self._client.ask(queries))
+        return [[next(responses) for _ in each.nodes] for each in group]
 
-    def _finding(self, task: Task, answers: Sequence[Reply | NodeFailure], now_s: float) -> Finding | None:
-        """The verdict of all primaries; None where they differ, or one of them has not answered."""
-        replies = [answer for answer in answers if isinstance(answer, Reply)]
-        if len(replies) < len(answers) or not replies or task.is_unconditional:
+    def _agreed_result(self, task: Task, responses: Sequence[Reply | NodeFailure], now_s: float) -> Finding | None:
+        """Returns the result on which all primaries agree, or None if they differ or one has not responded."""
+        replies = [response for response in responses if isinstance(response, Reply)]
+        if len(replies) < len(responses) or not replies or task.is_unconditional:
             return None
         age_s = now_s - task.at.seconds
         found = {look_verdict(task, reply.status, reply.headers, age_s, self._reclaim_age_s) for reply in replies}
@@ -157,7 +169,7 @@ class TogetherExpirer:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _Located:
-    """A task, and where its object lies. path: below the devices of its primaries."""
+    """A task and its object's location. `path` is the request path after the drive's name."""
 
     task: Task
     policy_index: int

@@ -1,5 +1,4 @@
-"""Which devices of the rings are this node's, and the rings of all policies as a pass sees them. Source: formats
-2.5."""
+"""Identifies this node's drives in the rings, and loads the rings of all policies for a pass."""
 
 from __future__ import annotations
 
@@ -18,27 +17,34 @@ _log = logging.getLogger("objstore.object-replicator")
 
 @dataclass(frozen=True, slots=True)
 class Here:
-    """addresses: of this machine, as the rings may name them. port: that of the server this daemon belongs to."""
+    """The identity of the server to which this daemon belongs.
+
+    addresses: The addresses of this node that the rings may use.
+    port: The server's port.
+    """
 
     addresses: frozenset[str]
     port: int
 
     def is_device(self, node: Node, device: str) -> bool:
-        """Whether a node of a ring is the device of that name on this node."""
+        """Returns whether a ring entry is this node's drive of that name."""
         return node.name == device and self._is_mine(node.device)
 
     def id_of(self, ring: Ring, device: str) -> int | None:
-        """Of the device of that name on this node; None when the ring does not have it."""
+        """Returns the ring ID of this node's drive of that name, or None if the ring does not have it."""
         found = (each for each in ring.devices if each is not None and each.device == device and self._is_mine(each))
         return next((each.id for each in found), None)
 
     def has_any_of(self, ring: Ring) -> bool:
-        """Whether the ring names this node at all. One that does not may be another machine's, or the address is not
-        known for ours: then no partition can be told to be a handoff."""
+        """Returns whether the ring names this node at all.
+
+        If it does not, the ring may belong to other nodes, or this node's address may be unrecognized. No partition can
+        then be classified as a handoff.
+        """
         return any(device is not None and self._is_mine(device) for device in ring.devices)
 
     def region(self, rings: Iterable[Ring]) -> int | None:
-        """The region of this node's devices; None when no ring names the node."""
+        """Returns the region of this node's drives, or None if no ring names the node."""
         for ring in rings:
             for device in ring.devices:
                 if device is not None and self._is_mine(device):
@@ -54,7 +60,10 @@ class Here:
 
 @dataclass
 class RingBook:
-    """The object rings. seen: the last state of each, for threads that may not read files or log; by policy index."""
+    """The object rings.
+
+    seen: The last loaded ring of each policy index, for threads that must not read files or log.
+    """
 
     swift_dir: Path
     policies: Policies
@@ -68,7 +77,7 @@ class RingBook:
             self.current(policy.index)
 
     def current(self, policy_index: int) -> Ring | None:
-        """The ring as its file says now; None when there has never been a usable one, or for an unknown policy."""
+        """Returns the current ring, or None if the policy is unknown or has never had a usable ring."""
         file = self._files.get(policy_index)
         if file is None:
             return None

@@ -1,6 +1,4 @@
-"""The containers whose rows have waited longest: what recon tells operators about the updater.
-See doc/formats/servers.md.
-"""
+"""Tracks the containers with the oldest pending updates, for the updater's recon report. See doc/formats/servers.md."""
 
 from __future__ import annotations
 
@@ -8,7 +6,7 @@ from objstore.core.timestamp import Timestamp
 
 
 class OldestPending:
-    """Remembers the oldest failed row of each container, of at most max_entries containers: those with the oldest."""
+    """The oldest failed row of each container, limited to the `max_entries` containers with the oldest rows."""
 
     def __init__(self, max_entries: int = 100, shown: int = 5) -> None:
         self._max_entries = max_entries
@@ -28,7 +26,7 @@ class OldestPending:
         self._oldest.clear()
 
     def stats(self, now_s: float) -> dict[str, object]:
-        """The value of object_updater_stats."""
+        """Returns the value of object_updater_stats."""
         ordered = sorted(self._oldest.items(), key=lambda item: item[1])
         oldest_s = ordered[0][1].seconds if ordered else None
         return {

@@ -1,20 +1,23 @@
-"""object-replicator: brings what lies on this node's devices to where the rings say that it belongs.
+"""The object replicator, which pushes the objects on this node's drives to the drives that the rings assign them to.
 
-A job is one partition of one policy on one device. A primary compares suffix hashes with the other primaries and brings
-them what they lack. Partitions that were found equal everywhere are one job together, a question to each other node
-whether that is still so (replication/agreements.py). Those that have changed are surveyed, many in one job, before any
-is compared by itself (object/survey.py). A handoff brings everything to all primaries and then removes its own copy:
+The basic job is one partition of one policy on one drive. A primary compares suffix hashes with the other primaries,
+and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
+each peer (replication/agreements.py). Changed partitions first go through a digest exchange, many per job, and only
+those that differ are compared individually (object/survey.py).
 
-    1. it holds the partition's replication lock, so that it cannot take its own copy for another one
-    2. a batch of objects is offered to every primary; what a primary wants is sent, then offered once more
-    3. an object counts as confirmed by a primary only when that has said, asked for a confirmation, that it wants
-       nothing of it (object/handlers/ssync.py: then it is readable there, and synced)
-    4. what every primary has confirmed is removed, if its directory still holds exactly what was offered
+A handoff pushes everything to all primaries and then removes its own replica:
+
+1. It takes the partition's replication lock, so that it cannot mistake its own replica for another one.
+2. It offers a batch of objects to every primary, sends those that a primary requests, and offers them again.
+3. A primary has confirmed an object only if it requests nothing of it in a confirming session. The object is then
+   readable and synced there (object/handlers/ssync.py).
+4. An object that every primary has confirmed is removed, if its directory still holds exactly the files that were
+   offered.
 
 The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move.
 
-A crash anywhere leaves too many copies, never too few. Digests decide what is worth looking at; they never decide that
-anything is removed. See doc/formats/replication.md.
+A crash at any point leaves too many replicas, never too few. Digests decide only what is compared, never what is
+removed. See doc/formats/replication.md.
 """
 
 from __future__ import annotations
@@ -65,14 +68,18 @@ from objstore.wire.summaries import PARTITIONS_MAX, Summary
 _log = logging.getLogger("objstore.object-replicator")
 _LOCK_TIMEOUT_S = 5.0
 _NOTHING_DONE = dict.fromkeys(("attempted", "hashmatch", "remove", "rsync", "success", "suffix_sync"), 0)
-"""Counts that recon tools look for whether or not there was anything to count."""
+"""The counters that recon tools expect even if they are zero."""
 CONFIRMED_AT_ONCE = 500
-"""Objects of a handoff that are brought home together: a primary opens and syncs each before it confirms them."""
+"""The number of a handoff's objects per batch. A primary opens and syncs each one before it confirms the batch."""
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionJob(Job):
-    """partition: the name of its directory. overlooked: suffixes whose digests cannot be believed."""
+    """The replication of one partition.
+
+    partition: The name of its directory.
+    overlooked: The suffixes with out-of-band changes, whose cached hashes are invalid.
+    """
 
     policy_index: int
     partition: str
@@ -85,7 +92,8 @@ class PartitionJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class CompareJob(Job):
-    """partitions: of which all copies were found equal, and the one here has not changed."""
+    """A check of change tokens with the peers, for partitions that are cached as in sync and have not changed
+    locally."""
 
     policy_index: int
     partitions: tuple[int, ...]
@@ -93,7 +101,8 @@ class CompareJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class SurveyJob(Job):
-    """partitions: of which the device was a primary when they were found; their copies are likely to be alike."""
+    """A digest exchange for partitions whose replicas probably match. The drive was their primary when the job was
+    created."""
 
     policy_index: int
     partitions: tuple[int, ...]
@@ -101,7 +110,7 @@ class SurveyJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class CatchUpJob(Job):
-    """The device may lack something that it has acknowledged."""
+    """The backfill of a drive that may lack data that it has acknowledged."""
 
     policy_index: int
     lacking: Lacking
@@ -109,7 +118,7 @@ class CatchUpJob(Job):
 
 @dataclass(frozen=True, slots=True)
 class OutOfService(Job):
-    """A drive of the rings that the pass has to leave out, so that it does not count as complete."""
+    """A job that reports a drive that the pass cannot read, so that the pass counts as incomplete."""
 
     reason: str
 
@@ -119,8 +128,11 @@ ReplicateJob = PartitionJob | CompareJob | SurveyJob | CatchUpJob | OutOfService
 
 @dataclass(frozen=True, slots=True)
 class ReplicationRules:
-    """handoffs_first: partitions that do not belong here go before all others. handoff_delete: how many primaries must
-    confirm before a handoff's copy goes; 0: all of them."""
+    """The options for handoffs.
+
+    handoffs_first: Whether handoff partitions are replicated before all others.
+    handoff_delete: The number of primaries that must confirm an object before a handoff removes it. 0 means all.
+    """
 
     handoffs_first: bool = False
     handoff_delete: int = 0
@@ -128,8 +140,12 @@ class ReplicationRules:
 
 @dataclass
 class ObjectReplicator:
-    """One pass after another over a node's devices. random: the order of partitions, so that two nodes do not walk in
-    step. memory: a directory for what outlives a restart; None: nothing does. catching_up: by policy index."""
+    """The Pass of the object replicator.
+
+    random: Shuffles the partitions, so that two nodes do not process them in step.
+    memory: A directory for state that survives a restart, or None to keep none.
+    catching_up: The backfill for each policy index.
+    """
 
     engine: Engine
     places: PartitionPlaces
@@ -151,17 +167,17 @@ class ObjectReplicator:
         self.absences = Absences(self.clock)
         self._patrol: Patrol[tuple[str, ...]] = Patrol(self.clock.monotonic)
         self._agreements: dict[tuple[str, int], Agreements] = {}
-        self._agreed_by: dict[int, Ring] = {}
+        self._cached_rings: dict[int, Ring] = {}
         self._changed: deque[ReplicateJob] = deque()
 
-    # Finding
+    # Job discovery
 
     def jobs(self, scope: Scope) -> Iterator[ReplicateJob]:
         self._scope = scope
         self._changed.clear()
         rings = self.rings.seen
         if not any(self.here.has_any_of(ring) for ring in rings.values()):
-            return  # finished() says so.
+            return  # finished() logs this.
         devices = [device for device in self.places.devices.names() if scope.has_device(device)]
         left_out = [device for device in self.places.devices.all_names() if device not in devices]
         yield from self._out_of_service(scope, rings.values(), among=left_out)
@@ -171,7 +187,7 @@ class ObjectReplicator:
             if ring is None or not scope.has_policy(policy.index) or _is_growing(ring):
                 continue
             for device in devices:
-                yield from self._votes_of(device, policy.index, ring)
+                yield from self._backfill_jobs(device, policy.index, ring)
                 try:
                     for job in self._of_device(device, policy.index, ring, scope):
                         if self.rules.handoffs_first and not self._is_handoff(job, ring):
@@ -193,17 +209,17 @@ class ObjectReplicator:
                 if any(self.here.id_of(ring, device) is not None for ring in rings):
                     yield OutOfService(device, device, str(error))
 
-    def _votes_of(self, device: str, policy_index: int, ring: Ring) -> Iterator[CatchUpJob]:
+    def _backfill_jobs(self, device: str, policy_index: int, ring: Ring) -> Iterator[CatchUpJob]:
         own, catching_up = self.here.id_of(ring, device), self.catching_up.get(policy_index)
         if own is None or catching_up is None:
             return
         try:
             lacking = catching_up.lacking(device, ring, own)
         except OSError as error:
-            _log.warning("device=%s: its votes cannot be kept: %s", device, error)
+            _log.warning("device=%s: cannot store the sync state: %s", device, error)
             return
         if lacking is not None:
-            yield CatchUpJob(f"{_place(device, policy_index)}: catching up", device, policy_index, lacking)
+            yield CatchUpJob(f"{_place(device, policy_index)}: backfill", device, policy_index, lacking)
 
     def further_jobs(self) -> Iterator[ReplicateJob]:
         while self._changed:
@@ -212,9 +228,9 @@ class ObjectReplicator:
     def _of_device(self, device: str, policy_index: int, ring: Ring, scope: Scope) -> Iterator[ReplicateJob]:
         found = [int(name) for name in self.places.on_device(device, policy_index)]
         partitions = sorted(filter(scope.has_partition, found))
-        agreements = self._agreements_on(device, policy_index, ring)
+        agreements = self._cache_of(device, policy_index, ring)
         stamps = self.places.stamps(device, policy_index, partitions, self.clock.now().seconds)
-        overlooked = self._overlooked(device, policy_index, partitions)
+        overlooked = self._scrub(device, policy_index, partitions)
         equal: list[int] = []
         others: list[int] = []
         for partition, stamp in zip(partitions, stamps, strict=True):
@@ -223,25 +239,25 @@ class ObjectReplicator:
         if equal:
             yield CompareJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
-        surveyed = []
+        to_exchange = []
         for partition in others:
             if partition in overlooked or self._peers(device, ring, partition) is None:
                 yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
             else:
-                surveyed.append(partition)
-        yield from _survey_jobs(device, policy_index, surveyed)
+                to_exchange.append(partition)
+        yield from _digest_jobs(device, policy_index, to_exchange)
 
     def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[Node] | None:
-        """The other primaries; None where the device is none."""
+        """Returns the other primaries, or None if the drive is not a primary."""
         if partition >= ring.partition_count:
             return None
         role = role_of(ring.members(partition), lambda node: self.here.is_device(node, device))
         return None if role.is_handoff else role.peers
 
-    def _agreements_on(self, device: str, policy_index: int, ring: Ring) -> Agreements:
-        """None under another ring: it may name other nodes."""
-        if self._agreed_by.get(policy_index) is not ring:
-            self._agreed_by[policy_index] = ring
+    def _cache_of(self, device: str, policy_index: int, ring: Ring) -> Agreements:
+        """Returns the drive's in-sync cache. A new ring clears it, because it may name different replicas."""
+        if self._cached_rings.get(policy_index) is not ring:
+            self._cached_rings[policy_index] = ring
             for key in [key for key in self._agreements if key[1] == policy_index]:
                 del self._agreements[key]
         agreements = self._agreements.get((device, policy_index))
@@ -249,25 +265,27 @@ class ObjectReplicator:
             agreements = Agreements(self.clock.monotonic, self.random.uniform)
             self._agreements[device, policy_index] = agreements
             if self.memory is not None:
-                memory = self._memory_of(self.memory, device, policy_index)
+                memory = self._cache_path(self.memory, device, policy_index)
                 agreements.load(memory, partial(self._primaries_with, device, ring))
         return agreements
 
     def _primaries_with(self, device: str, ring: Ring, partition: int) -> Sequence[Node]:
-        """Of a partition, if the device is one of them: a handoff has to bring home what it has, however equal it was
-        under the ring before."""
+        """Returns a partition's primaries if the drive is one of them, and nothing otherwise.
+
+        A handoff must revert its data, even if the partition was in sync under the previous ring.
+        """
         found = ring.members(partition)
         return found if any(self.here.is_device(node, device) for node in found) else ()
 
-    def _memory_of(self, directory: Path, device: str, policy_index: int) -> Path:
+    def _cache_path(self, directory: Path, device: str, policy_index: int) -> Path:
         return directory / f"{self.name}-{device}-{policy_index}.agreements"
 
-    def _overlooked(self, device: str, policy_index: int, partitions: list[int]) -> dict[int, tuple[str, ...]]:
+    def _scrub(self, device: str, policy_index: int, partitions: list[int]) -> dict[int, tuple[str, ...]]:
         def look(partition: int, is_quick: bool) -> tuple[tuple[str, ...], int]:
             try:
                 found = self.engine.overlooked(device, policy_index, str(partition), is_quick=is_quick)
             except (DomainError, OSError):
-                return (), 1  # Then it has no stamp either, and a job that says why.
+                return (), 1  # The partition then has no change token either, so its job reports the error.
             return found.suffixes, found.looks
 
         return dict(self._patrol.walk(self.places.root(device, policy_index), partitions, look)) if partitions else {}
@@ -278,19 +296,19 @@ class ObjectReplicator:
         number = int(job.partition)
         return number < ring.partition_count and self._peers(job.device, ring, number) is None
 
-    # Doing
+    # Job execution
 
     def run(self, job: ReplicateJob) -> Counts:
         if isinstance(job, OutOfService):
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
         if isinstance(job, CatchUpJob):
-            return self._catch_up(job)
+            return self._backfill(job)
         if isinstance(job, SurveyJob):
-            return self._survey(job)
+            return self._exchange_digests(job)
         return self._compare(job) if isinstance(job, CompareJob) else self._replicate(job)
 
-    def _catch_up(self, job: CatchUpJob) -> Counts:
+    def _backfill(self, job: CatchUpJob) -> Counts:
         try:
             run = partial(self.threads.run, job.device)
             return {WITHOUT_VOTE: self.catching_up[job.policy_index].catch_up(job.device, job.lacking, run)}
@@ -299,43 +317,43 @@ class ObjectReplicator:
             return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
 
     def _compare(self, job: CompareJob) -> Counts:
-        """Ask whether the other copies are as they were, too; those that are not have jobs of their own."""
+        """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
 
         def ask(node: Node, partition: int, question: bytes) -> Reply | NodeFailure:
             absent = self.absences.of(node)
             if absent is not None:
                 return absent
-            answer = self.calls.stamps(node, job.policy_index, partition, question)
-            self.absences.note(node, answer if isinstance(answer, NodeFailure) else None)
-            return answer
+            response = self.calls.stamps(node, job.policy_index, partition, question)
+            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
+            return response
 
         found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
         for failure in found.failures:
             _log.warning("job=%s: %s", job.key, failure.reason)
-        self._changed.extend(_survey_jobs(job.device, job.policy_index, [*found.changed]))
+        self._changed.extend(_digest_jobs(job.device, job.policy_index, [*found.changed]))
         count = len(job.partitions) - len(found.changed)
         return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
 
-    def _survey(self, job: SurveyJob) -> Counts:
-        alike = self._alike(job)
-        counts = Counter(attempted=len(alike), success=len(alike))
+    def _exchange_digests(self, job: SurveyJob) -> Counts:
+        matching = self._matching(job)
+        counts = Counter(attempted=len(matching), success=len(matching))
         agreements = self._agreements.get((job.device, job.policy_index))
-        for partition, found in alike.items():
+        for partition, found in matching.items():
             counts["hashmatch"] += len(found.others)
             if agreements is not None:
                 agreements.note(partition, found.own, found.others)
         for partition in job.partitions:
-            if partition not in alike:
+            if partition not in matching:
                 counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
         return counts
 
-    def _alike(self, job: SurveyJob) -> Mapping[int, Alike]:
+    def _matching(self, job: SurveyJob) -> Mapping[int, Alike]:
         def ask(node: Node, partitions: Sequence[int]) -> Mapping[int, Summary]:
             if self.absences.of(node) is not None:
                 return {}
-            answer = self.calls.summaries(node, job.policy_index, partitions)
-            self.absences.note(node, answer if isinstance(answer, NodeFailure) else None)
-            return {} if isinstance(answer, NodeFailure) else answer
+            response = self.calls.summaries(node, job.policy_index, partitions)
+            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
+            return {} if isinstance(response, NodeFailure) else response
 
         ring = self.rings.current(job.policy_index)
         if ring is None:
@@ -351,32 +369,33 @@ class ObjectReplicator:
         ring = self.rings.current(job.policy_index)
         number = int(job.partition)
         if ring is None or number >= ring.partition_count:
-            self._fail(counts, job, "the ring has no such partition; it is left as it is")
+            self._fail(counts, job, "the ring has no such partition, so it is skipped")
             return counts
         role = role_of(ring.members(number), lambda node: self.here.is_device(node, job.device))
         try:
             if role.is_handoff:
                 self._revert(job, role.peers, counts)
             else:
-                self._mend(job, ring, role.peers, counts)
+                self._sync_primaries(job, ring, role.peers, counts)
         except (DomainError, OSError) as error:
             self._fail(counts, job, str(error))
         if not counts[FAILURES]:
             counts["success"] += 1
         return counts
 
-    def _mend(self, job: PartitionJob, ring: Ring, peers: tuple[Node, ...], counts: Counter[str]) -> None:
-        """A primary: bring every other primary what it lacks. One whose disk is away is stood in for by a handoff."""
+    def _sync_primaries(self, job: PartitionJob, ring: Ring, peers: tuple[Node, ...], counts: Counter[str]) -> None:
+        """Pushes a primary's data to the other primaries. If a primary's drive is unavailable, a handoff is used
+        instead."""
         number, agreements = int(job.partition), self._agreements.get((job.device, job.policy_index))
-        before = self._stamp(job)
+        before = self._change_token(job)
         if job.overlooked:
             self.threads.run(
                 job.device, self.engine.invalidate, job.device, job.policy_index, job.partition, job.overlooked
             )
         local = self._hashes(job, relist=True)
         equal: list[tuple[Node, bytes]] = []
-        stand_ins = (node for node in ring.handoffs(number) if not self.here.is_device(node, job.device))
-        # Of nothing there is nothing to bring.
+        handoffs = (node for node in ring.handoffs(number) if not self.here.is_device(node, job.device))
+        # An empty partition has nothing to push.
         waiting, left = deque(peers if local else ()), len(peers)
         while waiting:
             node = waiting.popleft()
@@ -385,11 +404,11 @@ class ObjectReplicator:
                 self._fail(counts, job, remote.reason)
                 if remote.is_unmounted and left:
                     left -= 1
-                    waiting.extend(filter(None, [next(stand_ins, None)]))
+                    waiting.extend(filter(None, [next(handoffs, None)]))
                 continue
             wanting = differing(local, remote.by_suffix)
             if wanting:
-                # Ours may be the stale ones: a file can have been brought here since they were computed.
+                # The local hashes may be the stale ones, because a file may have arrived since they were computed.
                 local = self._hashes(job, wanting)
                 wanting = differing(local, remote.by_suffix)
             if local == remote.by_suffix:
@@ -399,24 +418,28 @@ class ObjectReplicator:
                 continue
             counts["suffix_sync"] += len(wanting)
             self._note(counts, job, self.deliverer.bring(node, job.device, job.subject, wanting))
-        if agreements is not None and len(equal) == len(peers if local else ()) and is_same(self._stamp(job), before):
+        if (
+            agreements is not None
+            and len(equal) == len(peers if local else ())
+            and is_same(self._change_token(job), before)
+        ):
             agreements.note(number, before, equal)
 
     def _revert(self, job: PartitionJob, primaries: tuple[Node, ...], counts: Counter[str]) -> None:
-        """A handoff: bring everything home, then remove what all primaries have."""
+        """Pushes a handoff's data to the primaries, and removes the objects that they have confirmed."""
         counts["handoffs"] += 1
         lock = self.places.replicating(job.device, job.policy_index, job.partition, _LOCK_TIMEOUT_S)
         with self.threads.holding(job.device, lock) as path:
-            # Cleans up what is superseded or reclaimable, so that nobody is offered it.
+            # Hashing removes superseded and reclaimable files, so that they are not offered.
             old = self.threads.run(job.device, self.engine.overlooked, job.device, job.policy_index, job.partition)
             self._hashes(job, old.suffixes, relist=True)
             names = self.threads.run(job.device, suffixes, path)
             for batch in batches(((suffix, self._inventory(job, path, suffix)) for suffix in names), CONFIRMED_AT_ONCE):
-                self._bring_home(job, path, primaries, batch, counts)
+                self._revert_batch(job, path, primaries, batch, counts)
             if not counts[FAILURES]:
                 counts["partitions_removed"] += self.threads.run(job.device, remove_partition, self.places.fs, path)
 
-    def _bring_home(
+    def _revert_batch(
         self, job: PartitionJob, path: str, primaries: tuple[Node, ...], batch: list[Replica], counts: Counter[str]
     ) -> None:
         confirmed = []
@@ -434,7 +457,8 @@ class ObjectReplicator:
             counts["remove"] += self.threads.run(job.device, self._remove, job.device, path, suffix, replicas)
 
     def _remove(self, device: str, path: str, suffix: str, replicas: list[Replica]) -> int:
-        """In a native thread. What was named a moment ago, its row not safe yet, is for the next pass."""
+        """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
+        the next pass."""
         fs = self.places.fs
         since_ns = unsafe_since(fs, DeviceLayout(self.places.devices.path(device)), boot_id())
         return remove_confirmed(fs, path, suffix, replicas, since_ns)
@@ -453,7 +477,7 @@ class ObjectReplicator:
             lambda: self.engine.hashes(job.device, job.policy_index, job.partition, recalculate, relist=relist),
         )
 
-    def _stamp(self, job: PartitionJob) -> bytes:
+    def _change_token(self, job: PartitionJob) -> bytes:
         now_s = self.clock.now().seconds
         (stamp,) = self.threads.run(
             job.device, self.places.stamps, job.device, job.policy_index, (int(job.partition),), now_s
@@ -480,11 +504,13 @@ class ObjectReplicator:
             for (device, policy_index), agreements in self._agreements.items():
                 with suppress(OSError):
                     # The file is in the recon cache, not on the drive.
-                    self.threads.run("", agreements.save, self._memory_of(self.memory, device, policy_index))
+                    self.threads.run("", agreements.save, self._cache_path(self.memory, device, policy_index))
         for policy in self.policies:
             self.rings.current(policy.index)
         if not any(self.here.has_any_of(ring) for ring in self.rings.seen.values()):
-            _log.error("no device of the rings is at %s: nothing is replicated; see bind_ip and bind_port", self.here)
+            _log.error(
+                "no drive in the rings is at %s, so nothing is replicated; check bind_ip and bind_port", self.here
+            )
         if not self._scope.is_everything:
             return {}
         ended_s, minutes = report.started_s + report.elapsed_s, report.elapsed_s / 60
@@ -504,7 +530,7 @@ def _partition_job(device: str, policy_index: int, partition: int, overlooked: t
     return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
 
 
-def _survey_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SurveyJob | PartitionJob]:
+def _digest_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SurveyJob | PartitionJob]:
     for first in range(0, len(partitions), PARTITIONS_MAX):
         some = tuple(partitions[first : first + PARTITIONS_MAX])
         if len(some) == 1:
@@ -518,5 +544,6 @@ def _place(device: str, policy_index: int) -> str:
 
 
 def _is_growing(ring: Ring) -> bool:
-    """While the partition power is being raised objects stand in two partitions: nothing is moved then."""
+    """Returns whether the partition power is being increased. Objects are then linked into two partitions, and must not
+    be moved."""
     return ring.next_part_power is not None

@@ -1,4 +1,4 @@
-"""object-replicator from its settings: what the pass, its methods of transport and its peers are made of."""
+"""Construction of the object replicator, with its transports and clients, from its settings."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectRepli
         datadir = policy_directory("objects", policy_index)
         votes = Votes(devices.root, settings.recon_directory, datadir, surroundings.clock, settings.reclaim_age)
         return CatchingUp(
-            votes, fs, surroundings.clock, lambda node, *question: calls.catch_up(node, policy_index, *question)
+            votes, fs, surroundings.clock, lambda node, *arguments: calls.catch_up(node, policy_index, *arguments)
         )
 
     return ObjectReplicator(
@@ -81,7 +81,7 @@ def _rsync(settings: ObjectReplicatorSettings, cluster: str) -> RsyncPush | None
     if settings.sync_method != "rsync":
         return None
     if not is_installed():
-        _log.warning("sync_method = rsync, but rsync is not installed here: objects travel in-band")
+        _log.warning("sync_method = rsync, but rsync is not installed; using ssync")
         return None
     return RsyncPush(
         settings.rsync_module,

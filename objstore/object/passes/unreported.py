@@ -1,9 +1,12 @@
-"""Rows of objects whose server was killed before it could report them: part of the object-updater's pass.
+"""Recovers the container updates of an object server that was killed before it could send them. The object updater runs
+it.
 
-A mark without a process (storage/unreported.py) says since when. A name given since then stands in a suffix that was
-listed as changed before (storage/hashes.py), and its directory was changed since: so a few partitions are looked into,
-and no file is opened but those it is about. What is in effect there is kept as an async pending, as the server would
-have done; a row that the container has already changes nothing there. The mark goes when all is kept.
+An intent marker whose process has ended (storage/unreported.py) gives the start of the affected period. An object
+committed since then is in a suffix that was invalidated before the commit (storage/hashes.py), and its directory has
+changed since then. Only a few partitions are therefore inspected, and only the affected files are opened.
+
+The current state of each such object is stored as an async pending, as the server would have done. A row that the
+container already has changes nothing there. The marker is removed after all rows are stored.
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ from objstore.wire.expiry_queue import ExpiryQueue
 
 @dataclass(frozen=True, slots=True)
 class UnreportedRows:
-    """Of one device. Everything here may block on the disk: for native threads."""
+    """The recovery for one drive. All methods may block on the drive, so they must run in a native thread."""
 
     fs: Fs
     layout: DeviceLayout
@@ -38,11 +41,12 @@ class UnreportedRows:
     boot: str
 
     def is_due(self) -> bool:
-        """Whether a process has left a mark. Raises OSError."""
+        """Returns whether a process has abandoned a marker. Raises OSError."""
         return unreported.has_abandoned(self.fs, self.layout, self.boot)
 
     def run(self) -> int:
-        """Keep a row for every name that may lack one; how many rows. Raises OSError: the marks stay."""
+        """Stores a row for every object that may lack one, and returns their number. Raises OSError, in which case the
+        markers stay."""
         count = 0
         for mark in unreported.abandoned(self.fs, self.layout, self.boot):
             if mark.since_ns is not None:
@@ -53,7 +57,7 @@ class UnreportedRows:
         return count
 
     def _since(self, since_ns: int) -> Iterator[tuple[int, str, str]]:
-        """(policy index, hash, partition's path) of what was changed since."""
+        """Yields the policy index, hash and partition path of each object that has changed since the given time."""
         for policy in self.policies:
             data = self.layout.data(policy.index)
             for partition in filter(str.isdigit, _listed(data)):
@@ -64,7 +68,8 @@ class UnreportedRows:
                             yield policy.index, hash_hex, path
 
     def _changed_suffixes(self, path: str, since_ns: int) -> list[str]:
-        """Those listed as changed, or all when that list was used up since, or there never was one to rely on."""
+        """Returns the invalidated suffixes, or all suffixes if that list has since been consumed or was never
+        reliable."""
         digests_ns = unreported.changed_ns(f"{path}/{PICKLE}")
         if not digests_ns or digests_ns >= since_ns:
             return suffixes(path)
@@ -75,7 +80,7 @@ class UnreportedRows:
         try:
             found = open_replica(self.fs, partition_path, hash_hex, self.secrets)
         except DamagedObject:
-            return 0  # The auditor's, or a reader's, to set aside; its copies elsewhere have rows of their own.
+            return 0  # The auditor or a read quarantines it. The other replicas send their own rows.
         if found is None:
             return 0
         try:
@@ -96,7 +101,8 @@ class UnreportedRows:
         return rows
 
     def _defer(self, policy_index: int, row: ContainerUpdate) -> bool:
-        """Unless it waits already: that one may know more (who has it, and what only its request said)."""
+        """Stores a row, unless it is already pending. The existing file may hold more: the replicas that have it, and
+        values from the request."""
         digest = self.secrets.hash_path(row.account, row.container, row.obj)
         if os.path.exists(pending.path_of(self.layout, policy_index, digest, row.changed_at)):
             return False
@@ -106,7 +112,7 @@ class UnreportedRows:
 
 
 def _row(found: OpenReplica, policy_index: int, account: str, container: str, obj: str) -> ContainerUpdate:
-    """As the PUT, or the POST that came after it, would have reported it."""
+    """Returns the row that the PUT, or a later POST, would have sent."""
     data, meta, times = found.data or {}, found.meta or {}, found.times
     size, content_type, etag = listed(found.size, data)
     return ContainerUpdate(

@@ -1,9 +1,10 @@
-"""object-updater: carries container rows that were left in async_pending to the container servers.
+"""The object updater, which sends the container updates in async_pending to the container servers.
 
-Where a server was killed before it could leave a row there, that is done first (object/passes/unreported.py). A job is
-the waiting rows of one container on one device. Each of the container's primaries that has not got them yet is sent
-them, in one UPDATE where it takes that and the rows allow it, else one by one. A file goes when every primary has taken
-its row; until then it remembers who has. See doc/formats/objects.md and doc/formats/servers.md.
+If a server was killed before it could store an update, the updater first recreates it (object/passes/unreported.py). A
+job consists of the pending rows of one container on one drive. The rows are sent to each of the container's primaries
+that does not have them yet, in one UPDATE if the server and the rows allow it, and individually otherwise. A file is
+removed when every primary has accepted its row. Until then, it records which ones have. See doc/formats/objects.md and
+doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -53,8 +54,12 @@ _log = logging.getLogger("objstore.object-updater")
 
 @dataclass(frozen=True, slots=True)
 class SendRows(Job):
-    """policy_index: of the async_pending directory. container_path: account/container of the database. is_deferred: it
-    had to wait for its container's rate once."""
+    """The delivery of one container's pending rows.
+
+    policy_index: The policy of the async_pending directory.
+    container_path: The account/container of the database.
+    is_deferred: Whether the container's rate limit has already postponed the job.
+    """
 
     policy_index: int
     container_path: str
@@ -64,7 +69,7 @@ class SendRows(Job):
 
 @dataclass(frozen=True, slots=True)
 class Tidy(Job):
-    """A job: clear away what is in some suffix directories besides rows to send."""
+    """The removal of superseded files, corrupt files and empty directories from some suffix directories."""
 
     policy_index: int
     superseded: tuple[str, ...] = ()
@@ -79,7 +84,7 @@ class CannotRead(Job):
 
 @dataclass(frozen=True, slots=True)
 class ReportAgain(Job):
-    """A server was killed that had changes open on this device."""
+    """The recovery of updates after a server was killed with open changes on this drive."""
 
 
 UpdateJob = ReportAgain | SendRows | Tidy | CannotRead
@@ -87,8 +92,13 @@ UpdateJob = ReportAgain | SendRows | Tidy | CannotRead
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """rows_per_s: of one container (0: any number), of which `buckets` share one. deferred_max: rows kept in memory.
-    deferred_s: how long after the start of a pass they may still go."""
+    """The rate limits per container.
+
+    rows_per_s: The limit for one container. 0 means none.
+    buckets: The number of rate limiters, which the containers share by hash.
+    deferred_max: The number of deferred rows kept in memory.
+    deferred_s: The time after the start of a pass until which deferred rows may be sent.
+    """
 
     rows_per_s: float = 0.0
     buckets: int = 1000
@@ -98,7 +108,10 @@ class Limits:
 
 @dataclass(slots=True)
 class ObjectUpdater:
-    """ring: gives the container ring of this moment."""
+    """The Pass of the object updater.
+
+    ring: Returns the current container ring.
+    """
 
     devices: Devices
     policies: Policies
@@ -113,7 +126,7 @@ class ObjectUpdater:
     name: str = "object-updater"
     _threads: DeviceThreads = field(init=False)
     _paces: dict[int, Pace] = field(default_factory=dict, init=False)
-    # Appended to and counted in the hub, taken from where jobs are drawn.
+    # The hub appends and counts, and the discovery thread pops.
     _deferred: deque[SendRows] = field(default_factory=deque, init=False)
     _deferred_count: int = field(default=0, init=False)
     _deferred_until: float = field(default=0.0, init=False)
@@ -122,7 +135,7 @@ class ObjectUpdater:
     def __post_init__(self) -> None:
         self._threads = DeviceThreads(2, self.devices.root)
 
-    # Finding
+    # Job discovery
 
     def jobs(self, scope: Scope) -> Iterator[UpdateJob]:
         self._deferred.clear()
@@ -131,12 +144,12 @@ class ObjectUpdater:
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
         self._set_aside = sum(map(self._quarantined_on, names))
         yield from interleaved(self._jobs_of(name, scope) for name in names)
-        # What is deferred after the last look here waits on disk for the next pass, as everything did before.
+        # Rows that are deferred after this loop ends stay on disk until the next pass.
         while self._deferred:
             yield self._deferred.popleft()
 
     def _quarantined_on(self, device: str) -> int:
-        """Objects of all policies."""
+        """Returns the number of quarantined objects of all policies."""
         try:
             found = quarantined(self.devices.path(device))
         except (OSError, DeviceUnavailable):
@@ -172,7 +185,7 @@ class ObjectUpdater:
             if scope.partitions is None or scope.has_partition(self._partition(self.ring(), path)):
                 yield SendRows(f"{base}/{path}#{number}", device, policy_index, path, rows)
 
-    # Doing
+    # Job execution
 
     def run(self, job: UpdateJob) -> Counts:
         if isinstance(job, SendRows):
@@ -181,19 +194,21 @@ class ObjectUpdater:
             count = self._threads.run(job.device, self._unreported_rows(job.device).run)
             if count:
                 _log.warning(
-                    "device=%s rows=%d: a server ended before it had reported these: reported now", job.device, count
+                    "device=%s rows=%d: recovered container updates that a stopped server had not sent",
+                    job.device,
+                    count,
                 )
             return {"told_again": count}
         if isinstance(job, Tidy):
-            counts = self._threads.run(job.device, self._tidy, job)
+            counts = self._threads.run(job.device, self._clean_up, job)
             for corrupt in job.corrupt:
-                _log.error("path=%r reason=%r: not an update that can be sent; set aside", corrupt.path, corrupt.reason)
+                _log.error("path=%r reason=%r: quarantined an invalid update", corrupt.path, corrupt.reason)
             return counts
         _log.error("device=%s path=%r error=%r: pending updates cannot be read", job.device, job.key, job.reason)
         return {FAILURES: 1}
 
     def _unreported_rows(self, device: str) -> UnreportedRows:
-        """Raises DeviceUnavailable."""
+        """Returns the recovery for a drive. Raises DeviceUnavailable."""
         layout, queue = DeviceLayout(self.devices.path(device)), self.queue or ExpiryQueue(self.secrets)
         return UnreportedRows(self.fs, layout, self.policies, self.secrets, queue, boot_id())
 
@@ -226,32 +241,33 @@ class ObjectUpdater:
         for row in redirected:
             by_path.setdefault(container_of(row.update), []).append(row)
         for path, rows in by_path.items():
-            # Once per pass: whoever is sent on again waits for the next.
+            # Follow one redirect per pass. A row that is redirected again waits for the next pass.
             counts[FAILURES] += len(again := self._send_to(job, path, rows, counts))
             counts["left"] += len(again)
         return counts
 
     def _allowed(self, job: SendRows) -> Sequence[Waiting]:
-        """The rows that this container's rate limit lets through now."""
+        """Returns the rows that this container's rate limit allows now."""
         if not self.limits.rows_per_s:
             return job.rows
         bucket = self.secrets.digest(*job.container_path.split("/"))[0:4]
         number = int.from_bytes(bucket, "big") % self.limits.buckets
         pace = self._paces.setdefault(number, Pace(self.limits.rows_per_s))
         if job.is_deferred:
-            self._wait_for_turn(pace)
+            self._throttle(pace)
         now = self.clock.monotonic()
         rows = job.rows[: pace.allowance(now)]
         pace.charge(now, len(rows))
         return rows
 
-    def _wait_for_turn(self, pace: Pace) -> None:
-        """A deferred job waits here: put back at once it would come round again and again."""
+    def _throttle(self, pace: Pace) -> None:
+        """Waits for the rate limit. A deferred job that was requeued at once would spin."""
         while (now := self.clock.monotonic()) < self._deferred_until and (wait_s := pace.wait_s(now)) > 0:
             green.sleep(min(wait_s, self._deferred_until - now, 1.0))
 
     def _defer(self, job: SendRows) -> int:
-        """Keep rows for the end of the pass. How many it could not keep: beyond the limits they wait for the next."""
+        """Defers rows to the end of the pass. Returns the number that exceed the limits and so wait for the next
+        pass."""
         is_late = self.clock.monotonic() >= self._deferred_until
         if is_late or self._deferred_count + len(job.rows) > self.limits.deferred_max:
             return len(job.rows)
@@ -260,23 +276,24 @@ class ObjectUpdater:
         return 0
 
     def _send_to(self, job: SendRows, path: str, rows: Sequence[Waiting], counts: dict[str, int]) -> list[Waiting]:
-        """Send rows to one database and settle their files; those that were redirected, as they are now."""
+        """Sends rows to one database, and updates or removes their files. Returns the redirected rows with their new
+        targets."""
         ring = self.ring()
         partition = self._partition(ring, path)
         nodes = ring.primaries(partition)
         batch = Batch(job.policy_index, rows)
         tasks = [green.spawn(self._send_to_node, node, partition, path, batch) for node in nodes]
-        answers: list[list[Answer | None]] = [task.join() for task in tasks]
+        responses: list[list[Answer | None]] = [task.join() for task in tasks]
         ids = [node.id for node in nodes]
-        verdicts = [self._verdict(row, ids, [each[number] for each in answers]) for number, row in enumerate(rows)]
-        self._threads.run(job.device, self._settle, job, rows, verdicts)
+        decisions = [self._decide(row, ids, [each[number] for each in responses]) for number, row in enumerate(rows)]
+        self._threads.run(job.device, self._apply_decisions, job, rows, decisions)
         redirected = []
-        for row, judged in zip(rows, verdicts, strict=True):
-            if judged.update is None:
+        for row, decision in zip(rows, decisions, strict=True):
+            if decision.update is None:
                 counts["success"] += 1
-            elif judged.is_redirected:
+            elif decision.is_redirected:
                 counts["redirects"] += 1
-                redirected.append(Waiting(row.path, row.timestamp, judged.update))
+                redirected.append(Waiting(row.path, row.timestamp, decision.update))
             else:
                 counts[FAILURES] += 1
                 counts["left"] += 1
@@ -284,48 +301,48 @@ class ObjectUpdater:
         return redirected
 
     def _send_to_node(self, node: Node, partition: int, path: str, batch: Batch) -> list[Answer | None]:
-        """The node's answer for each row; None for a row it has already."""
+        """Returns the replica's response for each row, or None for a row that it already has."""
         rows = batch.rows
-        answers: list[Answer | None] = [None] * len(rows)
+        responses: list[Answer | None] = [None] * len(rows)
         missing = [number for number, row in enumerate(rows) if node.id not in row.update.successes]
-        together = batch.that_may_go_together(missing) if self.peers.may_take_many(node) else ()
-        if len(together) > 1:
-            answer = self.peers.send_many(node, partition, path, *batch.update(together))
-            if answer is not None:
-                for number in together:
-                    answers[number] = answer
+        batched = batch.that_may_go_together(missing) if self.peers.may_take_many(node) else ()
+        if len(batched) > 1:
+            response = self.peers.send_many(node, partition, path, *batch.update(batched))
+            if response is not None:
+                for number in batched:
+                    responses[number] = response
         for number in missing:
-            if answers[number] is None:
+            if responses[number] is None:
                 update = rows[number].update
                 headers = {POLICY_INDEX: str(batch.policy_index), **update.headers}
-                answers[number] = self.peers.send(node, partition, update.op, f"{path}/{update.obj}", headers)
-        return answers
+                responses[number] = self.peers.send(node, partition, update.op, f"{path}/{update.obj}", headers)
+        return responses
 
-    def _verdict(self, row: Waiting, ids: Sequence[int], answers: Sequence[Answer | None]) -> Verdict:
+    def _decide(self, row: Waiting, ids: Sequence[int], responses: Sequence[Answer | None]) -> Verdict:
         accepted: list[int] = []
         redirects: dict[int, Redirect] = {}
-        for node_id, answer in zip(ids, answers, strict=True):
-            if answer is not None and answer.is_success:
+        for node_id, response in zip(ids, responses, strict=True):
+            if response is not None and response.is_success:
                 accepted.append(node_id)
-            elif answer is not None and answer.redirect is not None:
-                redirects[node_id] = answer.redirect
+            elif response is not None and response.redirect is not None:
+                redirects[node_id] = response.redirect
         return verdict(row.update, ids, accepted, redirects)
 
     def _partition(self, ring: Ring, path: str) -> int:
         return ring.partition(self.secrets.digest(*path.split("/")))
 
-    # On disk, in a thread of the device
+    # Disk work, in a thread of the drive
 
-    def _settle(self, job: SendRows, rows: Sequence[Waiting], verdicts: Sequence[Verdict]) -> None:
+    def _apply_decisions(self, job: SendRows, rows: Sequence[Waiting], decisions: Sequence[Verdict]) -> None:
         layout = DeviceLayout(self.devices.path(job.device))
-        for row, judged in zip(rows, verdicts, strict=True):
-            if judged.update is None:
+        for row, decision in zip(rows, decisions, strict=True):
+            if decision.update is None:
                 self.fs.unlink(row.path)
-            elif judged.update is not row.update:
-                pending.rewrite(self.fs, layout, job.policy_index, row.path, judged.update)
+            elif decision.update is not row.update:
+                pending.rewrite(self.fs, layout, job.policy_index, row.path, decision.update)
 
-    def _tidy(self, job: Tidy) -> dict[str, int]:
-        """Raises OSError; the runner counts that."""
+    def _clean_up(self, job: Tidy) -> dict[str, int]:
+        """Runs a cleanup job. Raises OSError, which the runner counts."""
         for path in job.superseded:
             self.fs.unlink(path)
         for corrupt in job.corrupt:
@@ -336,7 +353,7 @@ class ObjectUpdater:
         return {"superseded": len(job.superseded), "quarantined": len(job.corrupt)}
 
     def _remove_if_old(self, directory: str) -> None:
-        """Not one that an object server has just made, to put an update there."""
+        """Removes an empty directory, unless an object server has just created it for an update."""
         try:
             age_s = self.clock.now().seconds - os.stat(directory).st_mtime
         except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""Rows on their way to one container: made into requests once, for all nodes that get the same ones."""
+"""The rows for one container, encoded once for all replicas that receive the same rows."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ Numbers = tuple[int, ...]
 
 
 class Batch:
-    """policy_index: of the async_pending directory the rows lay in. Belongs to one job."""
+    """The rows of one job.
+
+    policy_index: The policy of the async_pending directory that holds them.
+    """
 
     def __init__(self, policy_index: int, rows: Sequence[Waiting]) -> None:
         self.policy_index = policy_index
@@ -22,11 +25,11 @@ class Batch:
         self._updates: dict[Numbers, tuple[dict[str, str], bytes]] = {}
 
     def that_may_go_together(self, numbers: Iterable[int]) -> Numbers:
-        """Those that need not travel alone."""
+        """Returns the positions of the rows that may be part of an UPDATE."""
         return tuple(number for number in numbers if self._row(number) is not None)
 
     def update(self, numbers: Numbers) -> tuple[dict[str, str], bytes]:
-        """(headers, body) of an UPDATE with these rows."""
+        """Returns the headers and body of an UPDATE with these rows."""
         known = self._updates.get(numbers)
         if known is None:
             made = [row for row in map(self._row, numbers) if row is not None]

@@ -1,4 +1,5 @@
-"""What the updater decides: which rows go together, and what becomes of one when the nodes have answered. Pure."""
+"""The updater's decisions: which rows are batched, and what happens to a row after the replicas have responded.
+Pure."""
 
 from __future__ import annotations
 
@@ -15,12 +16,15 @@ from objstore.wire.shard_range import may_hold_rows
 
 
 def container_of(update: DeferredUpdate) -> str:
-    """account/container of the database that gets the row now."""
+    """Returns the account/container of the database that currently receives the row."""
     return update.container_path or f"{update.account}/{update.container}"
 
 
 def groups(waiting: Iterable[Waiting]) -> list[tuple[str, tuple[Waiting, ...]]]:
-    """(account/container, its rows), at most MAX_ROWS each, oldest first; the group with the oldest row comes first."""
+    """Groups rows by account/container, with at most MAX_ROWS per group.
+
+    Rows are ordered oldest first, and the group with the oldest row comes first.
+    """
     found: dict[str, list[Waiting]] = {}
     for item in sorted(waiting, key=lambda item: item.timestamp):
         found.setdefault(container_of(item.update), []).append(item)
@@ -32,8 +36,10 @@ def groups(waiting: Iterable[Waiting]) -> list[tuple[str, tuple[Waiting, ...]]]:
 
 
 def row_for_many(update: DeferredUpdate, policy_index: int) -> ContainerUpdate | None:
-    """The row as part of an UPDATE; None for one that must travel alone: for a shard, or for a container that is being
-    sharded (UPDATE knows no redirect)."""
+    """Returns the row for an UPDATE request, or None if it needs its own request.
+
+    That applies to shards and to containers that are being sharded, because UPDATE does not support redirects.
+    """
     if update.container_path is not None or (update.db_state or "") not in UNSHARDED:
         return None
     try:
@@ -45,8 +51,11 @@ def row_for_many(update: DeferredUpdate, policy_index: int) -> ContainerUpdate |
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What to do with a file. update: what it should say now; None: remove it. is_redirected: try its new place once
-    in this pass."""
+    """The action for a pending file.
+
+    update: The file's new content, or None to remove the file.
+    is_redirected: Whether to try the row's new target once in this pass.
+    """
 
     update: DeferredUpdate | None
     is_redirected: bool = False
@@ -58,10 +67,15 @@ _DONE = Verdict(None)
 def verdict(
     update: DeferredUpdate, nodes: Collection[int], accepted: Collection[int], redirects: Mapping[int, Redirect]
 ) -> Verdict:
-    """nodes: ring ids of the container's primaries. accepted: of those that took the row now. redirects: by node.
+    """Decides what happens to a pending update after it has been sent.
 
-    Only a row that all of them have is done; no number of refusals is. A redirect that leads where the row has been
-    already is a loop: it starts again from the root. One that leads into somebody else's account is none.
+    nodes: The ring IDs of the container's primaries.
+    accepted: The IDs of those that have just accepted the row.
+    redirects: The redirects, by ID.
+
+    A row is done only when all primaries have it, no matter how often it is refused. A redirect to a target that the
+    row has already visited is a loop, and restarts the row at the root container. A redirect into an unrelated account
+    is ignored.
     """
     root = f"{update.account}/{update.container}"
     redirects = {node: redirect for node, redirect in redirects.items() if may_hold_rows(redirect.container_path, root)}

@@ -1,18 +1,20 @@
-"""Audit watchers: plug-ins that see every object the auditor has read and found good.
+"""Audit watchers: plug-ins that inspect every object that the auditor has found intact.
 
 A watcher is an entry point of the group objstore.object_audit_watcher:
 
     class Mine:
         def __init__(self, options: Mapping[str, str], context: WatcherContext) -> None: ...
-        def start(self, mode: str) -> None: ...        a pass begins; mode: "ALL"
-        def see(self, seen: SeenObject) -> str | None: ...   KEEP (or None), DELETE or QUARANTINE
-        def end(self) -> None: ...                     the pass has ended
+        def start(self, mode: str) -> None: ...              # A pass begins. The mode is "ALL".
+        def see(self, seen: SeenObject) -> str | None: ...   # Returns KEEP (or None), DELETE or QUARANTINE.
+        def end(self) -> None: ...                           # The pass has ended.
 
-`watchers = dist#mine` in [object-auditor] switches it on; its options stand in [object-auditor:watcher:dist#mine].
-DELETE is a tombstone that ends the copies on other nodes too; it is dated just after the object, or, for one older than
-that, a day before tombstones are reclaimed: what was written since stays. A watcher runs in a green thread of the
-auditor, one object at a time per device, and may wait. What it raises is logged, and the object is kept: a plug-in that
-fails must not cost data.
+`watchers = dist#mine` in [object-auditor] enables it, and [object-auditor:watcher:dist#mine] holds its options.
+
+DELETE writes a tombstone, which also deletes the replicas on other nodes. Its timestamp is just after the object's, so
+later writes survive. For an older object, it is set so that the tombstone is reclaimed only after one more day.
+
+A watcher runs in a green thread of the auditor, for one object at a time per drive, and may wait. If it raises an
+exception, the auditor logs it and keeps the object, because a failing plug-in must not cause data loss.
 """
 
 from __future__ import annotations
@@ -37,7 +39,12 @@ _log = logging.getLogger("objstore.object.auditor")
 
 @dataclass(frozen=True, slots=True)
 class SeenObject:
-    """address: with its name. headers: its metadata in effect, lower-case names. directory: where its files are."""
+    """An object as a watcher sees it.
+
+    address: The object's address, including its name.
+    headers: Its effective metadata, with lower-case names.
+    directory: The directory that holds its files.
+    """
 
     address: ObjectAddress
     timestamp: Timestamp
@@ -48,7 +55,10 @@ class SeenObject:
 
 @dataclass(frozen=True, slots=True)
 class WatcherContext:
-    """What a watcher may use. devices_root: the directory that has a directory per device."""
+    """The resources that a watcher may use.
+
+    devices_root: The directory that holds one directory for each drive.
+    """
 
     swift_dir: Path
     devices_root: str
@@ -65,11 +75,11 @@ class Watcher(Protocol):
 
 
 class UnknownWatcher(ValueError):
-    """A name in `watchers` that nothing installed has."""
+    """A name in `watchers` that no installed distribution provides."""
 
 
 def split_name(text: str) -> tuple[str, str]:
-    """(distribution, name) of dist#name; without a distribution it is ours. Swift's names mean ours."""
+    """Splits dist#name into the distribution and the name. A missing distribution and "swift" both mean objstore."""
     distribution, mark, name = text.strip().partition("#")
     if not mark:
         return "objstore", distribution
@@ -79,8 +89,10 @@ def split_name(text: str) -> tuple[str, str]:
 def load_watchers(
     names: Iterable[str], options_of: Callable[[str], Mapping[str, str]], context: WatcherContext
 ) -> list[Watcher]:
-    """The watchers of a `watchers` setting. options_of(name): the keys of its section. Raises UnknownWatcher, and
-    ValueError for options that a watcher refuses."""
+    """Loads the watchers of a `watchers` setting. `options_of` returns the keys of a watcher's section.
+
+    Raises UnknownWatcher, or ValueError if a watcher rejects its options.
+    """
     return [Guarded(text, _factory(text)(options_of(text), context)) for text in names]
 
 
@@ -94,7 +106,7 @@ def _factory(text: str) -> Callable[[Mapping[str, str], WatcherContext], Watcher
 
 
 class Guarded:
-    """A watcher whose bugs cost nothing but a line in the log."""
+    """A wrapper that logs a watcher's exceptions instead of propagating them."""
 
     def __init__(self, name: str, watcher: Watcher) -> None:
         self._name = name
@@ -108,13 +120,13 @@ class Guarded:
 
     def see(self, seen: SeenObject) -> str:
         try:
-            verdict = self._watcher.see(seen)
-        except Exception:  # The plug-in boundary: who fails has no say.
+            action = self._watcher.see(seen)
+        except Exception:  # The plug-in boundary: a failure never removes an object.
             _log.exception("watcher=%s name=%r: failed; the object is kept", self._name, seen.address.name)
             return KEEP
-        if verdict not in (None, KEEP, DELETE, QUARANTINE):
-            _log.error("watcher=%s: said %r, which is no verdict; the object is kept", self._name, verdict)
-        return verdict if verdict in (DELETE, QUARANTINE) else KEEP
+        if action not in (None, KEEP, DELETE, QUARANTINE):
+            _log.error("watcher=%s: returned the invalid action %r; the object is kept", self._name, action)
+        return action if action in (DELETE, QUARANTINE) else KEEP
 
     def end(self) -> None:
         try:
@@ -124,7 +136,7 @@ class Guarded:
 
 
 def guarded(watchers: Sequence[Watcher]) -> list[Guarded]:
-    """Guard watchers that do not come from load_watchers()."""
+    """Wraps the watchers that do not come from load_watchers()."""
     return [
         watcher if isinstance(watcher, Guarded) else Guarded(type(watcher).__name__, watcher) for watcher in watchers
     ]

@@ -162,7 +162,7 @@ def test_a_recon_directory_that_cannot_be_written_stops_nothing(tmp_path, caplog
     (tmp_path / "file").write_text("")
     listed = ListedPass(jobs("a"), entries={"x": 1})
     assert make_runner(listed, tmp_path / "file").run_once().is_complete
-    assert "not reported" in caplog.text
+    assert "cannot write the report" in caplog.text
 
 
 def test_what_recon_did_not_take_is_told_while_the_next_pass_is_waited_for(tmp_path, monkeypatch, caplog):
@@ -174,11 +174,11 @@ def test_what_recon_did_not_take_is_told_while_the_next_pass_is_waited_for(tmp_p
     monkeypatch.setattr(runner_module, "FIRST_PASS_MAX_S", 0.0)
     task = green.spawn(runner.run_forever)
     # One for each file: both have failed before the way is free.
-    until(lambda: listed.reports and caplog.text.count("not reported") == 2)
+    until(lambda: listed.reports and caplog.text.count("cannot write the report") == 2)
     (tmp_path / "recon").unlink()
     until(lambda: recon.read(tmp_path / "recon" / "object.recon") == {"object_tester_sweep": 1.5})
     until(lambda: recon.read(tmp_path / "recon" / "daemons.recon").get("object-tester", {}).get("passes") == 1)
-    assert caplog.text.count("not reported") == 2, "attempts after the first are not complained of"
+    assert caplog.text.count("cannot write the report") == 2, "attempts after the first are not complained of"
     runner.stop()
     with green.deadline(PATIENCE_S):
         task.join()

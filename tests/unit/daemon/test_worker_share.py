@@ -112,5 +112,5 @@ def test_disks_that_cannot_be_listed_are_nobodys(tmp_path, caplog):
     listed = ListedPass()
     make_runner(listed, tmp_path, share=WorkerShare(0, 2, names)).run_once()
     assert listed.scopes == [Scope(frozenset())]
-    assert "the disks cannot be listed" in caplog.text
+    assert "cannot list the drives" in caplog.text
     assert entries(tmp_path, "object") == {}

@@ -289,7 +289,7 @@ class TestResuming:
         self.state(tmp_path).write_bytes(content)
         counts, _ = audit(make_auditor(tmp_path, clock, zero_byte_files_per_second="0"))
         assert counts["passes"] == 1
-        assert "auditor_status_ALL.json" in caplog.text and "begins anew" in caplog.text
+        assert "auditor_status_ALL.json" in caplog.text and "the audit restarts" in caplog.text
 
     def test_a_state_that_names_what_is_gone_is_no_reason_to_stop(self, tmp_path, clock, engine):
         put(engine, make_address())
