@@ -86,6 +86,10 @@ class DatabaseLevels:
         targets = devices_in(request.header(TO))
         if not targets:
             raise BadRequest(f"{TO}: expected drive IDs")
+        check = partial(self.node.databases.threads.check, database.location.device_path)
+        return unless_stalled(partial(self._repair, database, path, targets), check)
+
+    def _repair(self, database: Database, path: BackendPath, targets: Iterable[int]) -> Response:
         state = self._state(database)
         repaired = [
             str(node.id)

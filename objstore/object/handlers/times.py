@@ -5,6 +5,8 @@ TIMES returns a replica's timestamps. SPREAD pushes the replica to other drives,
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from functools import partial
 from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
@@ -18,6 +20,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.device_source import DeviceSource
 from objstore.object.withdrawals import Withdrawals
 from objstore.replication.in_band import InBandSender, Subject
+from objstore.runtime.stalls import unless_stalled
 from objstore.storage.layout import ObjectAddress
 from objstore.storage.partitions import PartitionPlaces
 from objstore.storage.replica import Replica, times_of
@@ -80,11 +83,15 @@ class SpreadHandler:
     def __call__(self, request: Request) -> Response:
         """Pushes the object to the drives that the request names. Raises BadRequest, UnknownPolicy or
         DeviceUnavailable."""
-        context = self._context
-        _, address = context.locate(request)
+        _, address = self._context.locate(request)
         targets = devices_in(request.header(TO))
         if not targets:
             raise BadRequest(f"{TO}: expected drive IDs")
+        check = partial(self._context.threads.check, address.device)
+        return unless_stalled(partial(self._push, address, targets), check)
+
+    def _push(self, address: ObjectAddress, targets: Iterable[int]) -> Response:
+        context = self._context
         live = context.threads.read_short(address.device, context.engine.live, address)
         times = times_of(live)
         repaired = []

@@ -9,7 +9,9 @@ import pytest
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.db import on_disk
 from objstore.db.database import Database
+from objstore.object import device_source
 from objstore.object.passes.deliver import Small
+from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.replication import db_upload, rsync_process
 from objstore.replication.db_rsync import Rsync
 from objstore.replication.rsync_push import RsyncPush
@@ -20,6 +22,7 @@ from objstore.runtime.fs import Fs
 from objstore.storage.disk import DiskEngine
 from objstore.storage.partitions import PartitionPlaces
 from objstore.wire.replicate_database import Piece
+from objstore.wire.times import SPREAD, TO
 from tests.support.backends import container_server
 from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
@@ -102,6 +105,29 @@ def test_replicate_of_a_database_reports_507_and_completes_the_write_later(tmp_p
     assert db_rpc.rpc(app, "merge_items", [db_rpc.item("late")], "sender").status == 507
     hang.heal()
     until(lambda: db_rpc.listing(app) == ["late"])
+
+
+def test_a_repair_push_of_a_database_reports_507(tmp_path, hang):
+    app = container_server(tmp_path)
+    assert call(app, "PUT", db_rpc.PATH, {"x-timestamp": db_rpc.T(10)}).status == 201
+    db_rpc.put_rows(app, "pending")
+    hang.at(Database, "_transact", tmp_path / "sdb1")
+    assert call(app, SPREAD, db_rpc.PATH, {TO: "1"}).status == 507
+
+
+def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
+    name = "/AUTH_r/c/o"
+    with StorageNodes(tmp_path) as nodes:
+        copies = Copies(nodes)
+        source, target, _ = copies.primaries(name)
+        copies.put(source, name)
+        hang.at(device_source, "open_replica", nodes.device_root(source) / f"sd{source}")
+        replica = copies.ring.primaries(copies.partition(name))[0]
+        client = NodeClient("tester", Timeouts(60, 60))
+        response = client.ask(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
+        client.close()
+        hang.heal()
+    assert response.status == 507
 
 
 def test_an_upload_of_a_database_reports_507(tmp_path, hang):
