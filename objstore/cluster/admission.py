@@ -1,8 +1,9 @@
-"""A machine becomes a node: what the holder does for one that has shown a join token.
+"""Admission of a new node by the ring coordinator, in two steps.
 
-In two steps. The token buys the cluster's secrets: it is used up, durably, before they are sent. With them the new node
-checks its drives and comes back, now as somebody who has the cluster's key, to be written into the members and to have
-its drives in the rings; that step may be repeated as often as it takes.
+1. The node exchanges a join token for the cluster's secrets. The token is durably marked as used before the secrets are
+   sent.
+2. The node checks its drives against the secrets, and then sends a request signed with the cluster key. The coordinator
+   adds the node to the members file and its drives to the rings. This step is idempotent.
 """
 
 from __future__ import annotations
@@ -31,22 +32,26 @@ from objstore.runtime.devices import is_safe_name
 
 DRIVES_MAX = 1000
 _ATTEMPTS = 5
-_WRONG_MAX = 10
-"""Refused tokens of one address, in _FORGOTTEN_S, after which it is not listened to."""
-_FORGOTTEN_S = 600.0
+_FAILURES_MAX = 10
+"""Number of refused tokens from one address within _FAILURE_WINDOW_S after which the address is blocked."""
+_FAILURE_WINDOW_S = 600.0
 _ADDRESSES_MAX = 4096
 _EXPECTED_S = 60.0
-"""For so long after it has bought the secrets a machine is expected to ask, with them, to be a node."""
+"""How long after a node has received the secrets the coordinator expects its request for admission."""
 _log = logging.getLogger("objstore.agent")
 
 
 class TooManyGuesses(DomainError):
-    """An address has shown too many wrong tokens."""
+    """An address has presented too many invalid join tokens."""
 
 
 @dataclass(frozen=True, slots=True)
 class Applicant:
-    """A node that wants to be one. name: "" for the next free one. drives: name → weight."""
+    """A node that requests admission.
+
+    name: The requested name, or "" for the next free one.
+    drives: The weight of each drive, by name.
+    """
 
     id: str
     name: str
@@ -82,7 +87,7 @@ def applicant_of(fields: Fields) -> Applicant:
 
 
 class Admission:
-    """Of the holder's agent."""
+    """The coordinator's side of a join."""
 
     def __init__(
         self, directory: ClusterDirectory, membership: Membership, holder: Holder, tokens: TokenStore, clock: Clock
@@ -92,35 +97,38 @@ class Admission:
         self._holder = holder
         self._tokens = tokens
         self._clock = clock
-        self._wrong: OrderedDict[str, tuple[int, float]] = OrderedDict()
+        self._failures: OrderedDict[str, tuple[int, float]] = OrderedDict()
         self._expected: dict[str, float] = {}
 
     def secrets(self, token_id: str, secret: str, address: str) -> tuple[Shared, Members]:
-        """What a right token buys, once. address: of whoever shows it. Raises TokenRefused, TooManyGuesses,
-        NotHolder, and OSError or ConfigError of our own files."""
+        """Redeems a join token and returns the cluster's secrets and members. `address` is the caller's.
+
+        Raises TokenRefused, TooManyGuesses or NotCoordinator, and OSError or ConfigError if the local files cannot be
+        read.
+        """
         members = self._membership.require_holder()
         now_s = self._clock.monotonic()
-        count, since_s = self._wrong.get(address, (0, now_s))
-        if now_s - since_s > _FORGOTTEN_S:
+        count, since_s = self._failures.get(address, (0, now_s))
+        if now_s - since_s > _FAILURE_WINDOW_S:
             count, since_s = 0, now_s
-        if count >= _WRONG_MAX:
-            raise TooManyGuesses(f"too many wrong tokens from {address}: wait {_FORGOTTEN_S / 60:.0f} minutes")
-        # Before the token is spent: what cannot be given costs none.
+        if count >= _FAILURES_MAX:
+            raise TooManyGuesses(f"too many wrong tokens from {address}: wait {_FAILURE_WINDOW_S / 60:.0f} minutes")
+        # Read the secrets first, so that a failure to read them does not use up the token.
         shared = shared_in(self._directory.etc, self._directory.proxy_conf)
         try:
             self._tokens.redeem(token_id, secret, int(self._clock.now().seconds))
         except TokenRefused as error:
-            self._wrong[address] = count + 1, since_s
-            self._wrong.move_to_end(address)
-            while len(self._wrong) > _ADDRESSES_MAX:
-                self._wrong.popitem(last=False)
+            self._failures[address] = count + 1, since_s
+            self._failures.move_to_end(address)
+            while len(self._failures) > _ADDRESSES_MAX:
+                self._failures.popitem(last=False)
             _log.warning("join token refused address=%s token=%s reason=%s", address, token_id, error)
             raise
         _log.info("join token used address=%s token=%s", address, token_id)
         return shared, members
 
     def expect(self, node_id: str) -> None:
-        """A machine that has bought the secrets will ask to be this node."""
+        """Records that a node which has received the secrets will request admission under this id."""
         now_s = self._clock.monotonic()
         self._expected = {each: at_s for each, at_s in self._expected.items() if now_s - at_s < _EXPECTED_S}
         self._expected[node_id] = now_s
@@ -131,11 +139,13 @@ class Admission:
         return any(now_s - at_s < _EXPECTED_S for at_s in list(self._expected.values()))
 
     def admit(self, applicant: Applicant) -> tuple[Members, Member]:
-        """Write a node into members and rings; again without effect. Raises NotHolder, MembersError, ChangeRefused,
-        and what Holder does."""
+        """Adds a node to the members and its drives to the rings. Repeating the call has no effect.
+
+        Raises NotCoordinator, MembersError, ChangeRefused, and the errors of RingCoordinator.
+        """
         members = self._membership.require_holder()
         node = _member(applicant, members)
-        # What the rings would refuse is refused before the node is anywhere.
+        # Plan first, so that a node whose drives the rings would refuse does not become a member.
         plan = self._holder.plan(change) if (change := self._drives(applicant, node)) is not None else None
         if plan is not None and plan.refusals:
             raise ChangeRefused(*plan.refusals)
@@ -160,7 +170,7 @@ class Admission:
                 _log.info("drives added node=%s count=%d rings=%d", node.name, len(change.drives), rings.version)
 
     def _drives(self, applicant: Applicant, node: Member) -> AddDrives | None:
-        """Those that are in no ring yet; None when all are."""
+        """Returns the change that adds the applicant's drives that are in no ring yet, or None if there are none."""
         present = {
             device.device
             for device in load(self._directory.etc / "account.ring.gz").devices
@@ -171,7 +181,7 @@ class Admission:
 
 
 def address_of(node: Member) -> NodeAddress:
-    """As changes name a node."""
+    """Returns the address by which changes refer to a member."""
     return NodeAddress(node.name, node.ip, *(node.ports[kind] for kind in STORAGE_KINDS))
 
 

@@ -1,7 +1,8 @@
-"""The agent of a node: everything the cluster may ask of it, as functions from a body to a body.
+"""The operations of a node's agent, as methods that take a request body and return a response body.
 
-agent_app.py decides who may call what and turns errors into answers; here a caller is a member already (or shows a
-token, in join()). Calls block on files, other agents and large rings: they are made in native threads.
+cluster/agent/app.py authenticates the caller and maps errors to responses, so every caller here is a member, except in
+join(), where it presents a token. The methods block on files, other agents and large rings, and therefore run in native
+threads.
 """
 
 from __future__ import annotations
@@ -61,40 +62,45 @@ from objstore.runtime.listen import shown
 T = TypeVar("T")
 _TICKS_PER_MS = 100
 DRIVES_S = 2.0
-"""How long a round, or a report of this node's state, waits for its drives."""
-_DISK_CALLS = 2
-"""At the same time; the agent has a few threads more than that (cli/agent.py)."""
+"""How long a round, or a report of this node's state, waits for the node's drives."""
+_DRIVE_CALLS_MAX = 2
+"""Maximum number of concurrent calls to drives. The agent has a few more threads than this (cli/agent.py)."""
 ChangeUser = Callable[[UserLine], None]
-"""Puts a line into the proxy's file, or takes it out. Raises DomainError."""
+"""Adds, changes or removes a user in the proxy's file. Raises DomainError."""
 
 
 ChangeTokenKeys = Callable[[TokenKey], None]
-"""Puts a key into the proxy's file. Raises DomainError."""
+"""Writes a token key to the proxy's file. Raises DomainError."""
 PutAccessKeys = Callable[[Sequence[AccessKeyLine]], None]
-"""Puts lines into the proxy's file. Raises DomainError."""
+"""Writes access keys to the proxy's file. Raises DomainError."""
 Reports = Mapping[str, Callable[[], object]]
-"""By name: what this machine says of itself, as JSON values. Each raises DomainError, OSError, control.NotRunning."""
+"""Functions that return this node's reports as JSON values, by report name. Each may raise DomainError, OSError or
+control.NotRunning."""
 
 
 class OutdatedSender(DomainError):
-    """Who sent rings or a key is not the holder any more."""
+    """The sender of rings or of a key is no longer the ring coordinator."""
 
 
 class DisksBusy(DomainError):
-    """Enough calls wait for disks already."""
+    """The maximum number of calls is already waiting for this node's drives."""
 
 
 class NoReport(DomainError):
-    """This machine does not say that of itself."""
+    """This node cannot provide the requested report."""
 
 
 class NodesMissing(DomainError):
-    """A change needs every node, and one does not answer."""
+    """A change requires every node, and at least one does not respond."""
 
 
 class Agent:
-    """wake: called when there is something to distribute at once. users, token_keys, access_keys: of this node's proxy;
-    None: it has none. reports: for administrators on other machines."""
+    """The agent of one node.
+
+    wake: Called when there is a change to distribute immediately.
+    users, token_keys, access_keys: Update the file of this node's proxy. They are None if the node has no proxy.
+    reports: The reports that administrators on other nodes can request.
+    """
 
     def __init__(
         self,
@@ -124,50 +130,52 @@ class Agent:
         self._fs = fs
         self._clock = clock
         self._tokens = TokenStore(directory.etc, fs)
-        self._holder = Holder(directory.etc, fs, clock)
+        self._coordinator = Holder(directory.etc, fs, clock)
         self._installed = InstalledRings(directory.etc, fs)
-        self._admission = Admission(directory, membership, self._holder, self._tokens, clock)
-        self._changes = MemberChanges(directory.etc, membership, self._holder)
-        self._steps = Steps(self._holder, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
+        self._admission = Admission(directory, membership, self._coordinator, self._tokens, clock)
+        self._changes = MemberChanges(directory.etc, membership, self._coordinator)
+        self._steps = Steps(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
         self._keys = keys
         self._rotation = Rotation(keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting)
         self._distribution = Distribution(
             membership,
-            self._holder,
+            self._coordinator,
             self._installed,
             calls,
             at_once,
             clock.monotonic,
-            self._settled,
+            self._converged,
             self._steps.text,
             lambda: keys.current,
-            self._voteless,
+            self._stale_partitions,
             self._unavailable,
         )
-        self._succession = Succession(directory.etc, membership, self._holder, self._installed, calls, fs)
+        self._succession = Succession(directory.etc, membership, self._coordinator, self._installed, calls, fs)
         self._changing = threading.Lock()
         self._changing_users = threading.Lock()
-        self._votes_here = VotelessHere(directory, clock)
-        self._disk_calls = threading.BoundedSemaphore(_DISK_CALLS)
+        self._drive_monitor = VotelessHere(directory, clock)
+        self._drive_calls = threading.BoundedSemaphore(_DRIVE_CALLS_MAX)
         self._received: tuple[float, ClusterFacts] | None = None
 
-    # Of the holder
+    # Operations of the ring coordinator
 
     def round(self) -> bool:
-        """The holder's round; nothing on other nodes. True: there is news that nodes asked first have not heard. Raises
-        OSError and DomainError of own files."""
+        """Runs one distribution round if this node is the coordinator, and does nothing otherwise.
+
+        Returns True if the round produced changes that some nodes have not received yet. Raises OSError or DomainError
+        for errors in the local files.
+        """
         if not self.membership.is_holder:
             return False
         before = self._distribution.problems()
         try:
-            has_gone_on = self._go_on(self._distribution.round())
-        except NotHolder:  # Somebody took over meanwhile.
+            has_advanced = self._advance(self._distribution.round())
+        except NotHolder:  # Another node took over during the round.
             return False
-        return has_gone_on or self._distribution.problems() != before
+        return has_advanced or self._distribution.problems() != before
 
-    def _go_on(self, facts: ClusterFacts) -> bool:
-        """The next step of a change, or to another key, unless somebody is changing something now: the next round
-        comes."""
+    def _advance(self, facts: ClusterFacts) -> bool:
+        """Advances a rebalance or a key rotation. If another change holds the lock, this is left to the next round."""
         if not self._changing.acquire(blocking=False):
             return False
         try:
@@ -178,22 +186,27 @@ class Agent:
             self._changing.release()
 
     def announce(self) -> None:
-        """This node is here (again): have the holder make its round now. Raises ChannelError, HolderRefused: nobody
-        holds, or somebody else; the next round will come all the same."""
+        """Notifies the coordinator that this node has started, so that it runs a round immediately.
+
+        Raises ChannelError or CoordinatorRefused if the coordinator is down or has changed. The next regular round
+        reaches this node in any case.
+        """
         if not self.membership.is_holder:
             self._calls.announce(peer_of(self.membership.members.holding))
 
     def greet(self, _: bytes) -> bytes:
-        """A node has announced itself."""
+        """Handles another node's announcement that it has started."""
         self.membership.require_holder()
         self.wake()
         return b""
 
     def join(self, body: bytes, address: str) -> bytes:
-        """{"id", "secret"} of a token, and "node": who the caller will be → the cluster's secrets. address: of the
-        caller."""
+        """Exchanges a join token for the cluster's secrets. `address` is the caller's.
+
+        The body has the token's "id" and "secret", and in "node" the id that the caller will have.
+        """
         fields = Fields.parse(body, "body")
-        # While a key is being replaced both are given: whoever comes then needs no waiting for.
+        # During a key rotation the node receives both keys, so the rotation need not wait for it.
         is_with_one_key = not self._rotation.is_under_way
         shared, members = self._admission.secrets(
             fields.hexadecimal("id", 4), fields.hexadecimal("secret", 16), address
@@ -203,9 +216,9 @@ class Agent:
         return json.dumps({"shared": json.loads(shared.to_json()), "members": members.to_json().decode()}).encode()
 
     def admit(self, body: bytes) -> bytes:
-        """An Applicant → {"members", "name", "key"}: it is a node, and its drives are in the rings."""
+        """Admits the Applicant in the body, adds its drives to the rings, and returns {"members", "name", "key"}."""
         applicant = applicant_of(Fields.parse(body, "body"))
-        with self._as_holder():
+        with self._as_coordinator():
             members, node = self._admission.admit(applicant)
         self.wake()
         found = {"members": members.to_json().decode(), "name": node.name, "key": self._keys.current.text()}
@@ -222,45 +235,48 @@ class Agent:
         return json.dumps(self._changes.plan(change, usage).to_json()).encode()
 
     def apply(self, body: bytes) -> bytes:
-        """→ the rings as they are then; they are on their way to the other nodes."""
+        """Applies a change and returns the new rings. Their distribution to the other nodes starts immediately."""
         fields = Fields.parse(body, "body")
         (change, usage), version = change_of(fields), fields.number("version")
-        with self._as_holder() as members:
+        with self._as_coordinator() as members:
             rings = self._changes.apply(change, version, usage)
         self.wake()
         return packed(rings, members.term)
 
     def version(self, _: bytes) -> bytes:
         self.membership.require_holder()
-        return json.dumps({"version": self._holder.version()}).encode()
+        return json.dumps({"version": self._coordinator.version()}).encode()
 
     def push(self, body: bytes) -> bytes:
-        """{"is_forced"}: whether also over files that came by hand. Commands of an older release send nothing, and mean
-        that."""
+        """Pushes the rings to all nodes. If "is_forced" is true, they also replace ring files that were copied by hand.
+
+        Commands of older releases send an empty body, which means a forced push.
+        """
         self.membership.require_holder()
         is_forced = Fields.parse(body, "body").truth("is_forced") if body else True
         return facts_body(self._distribution.round(is_forced=is_forced))
 
     def pause(self, body: bytes) -> bytes:
-        """{"is_paused"}: whether further steps of changes wait until this is said otherwise."""
+        """Pauses or resumes the automatic steps of changes, according to "is_paused" in the body."""
         is_paused = Fields.parse(body, "body").truth("is_paused")
-        with self._as_holder():
-            self._holder.pause(is_paused)
+        with self._as_coordinator():
+            self._coordinator.pause(is_paused)
         self.wake()
         return b""
 
     def rotate_key(self, _: bytes) -> bytes:
-        """Have all members sign with another key. Refused while one does not answer: it could not follow."""
-        with self._as_holder() as members:
-            silent = self._distribution.silent()
-            if silent and not self._rotation.is_under_way:
+        """Replaces the cluster key on all members. Refuses to start while a member is unresponsive, because that member
+        could not receive the new key."""
+        with self._as_coordinator() as members:
+            unresponsive = self._distribution.silent()
+            if unresponsive and not self._rotation.is_under_way:
                 raise NodesMissing(
-                    f"{'; '.join(silent)}: every node must have the new key before the old one goes: start it, or take "
-                    "it out with: objstore node remove DIR NODE --lost"
+                    f"{'; '.join(unresponsive)}: every node must have the new key before the old one goes: start it, "
+                    "or take it out with: objstore node remove DIR NODE --lost"
                 )
             self._rotation.begin(self._distribution.key_stamps())
             for _step in Phase:
-                # Each round brings the state there is now, and hears who has it.
+                # Each round distributes the current phase and collects the confirmations.
                 self._distribution.round()
                 if not self._rotation.go_on(members, self._distribution.key_stamps()):
                     break
@@ -269,7 +285,7 @@ class Agent:
         return json.dumps({"text": self._key_text(lagging)}).encode()
 
     def _revoke_tokens(self) -> None:
-        """Whoever had the old key may have asked for some."""
+        """Revokes all join tokens, because anyone with the old key could have requested some."""
         self._tokens.revoke(int(self._clock.now().seconds))
 
     def _key_text(self, lagging: Sequence[str]) -> str:
@@ -289,10 +305,10 @@ class Agent:
     def hand_over(self, body: bytes) -> bytes:
         to = Fields.parse(body, "body").hexadecimal("to", 8)
         with self._changing:
-            answer = self._succession.hand_over(to)
-        return answer
+            response = self._succession.hand_over(to)
+        return response
 
-    # Of every node
+    # Operations of every node
 
     def take_over(self, body: bytes) -> bytes:
         is_lost = Fields.parse(body, "body").truth("is_lost")
@@ -302,17 +318,17 @@ class Agent:
         return json.dumps({"text": text}).encode()
 
     def receive_round(self, body: bytes) -> bytes:
-        """The holder's round arrives: what it knows → our state."""
+        """Stores the coordinator's view of the cluster and returns this node's state."""
         facts = cluster_facts_of(Fields.parse(body, "body"))
         self._received = self._clock.monotonic(), facts
         members = self.membership.members
         stamp = self._keys.current.stamp
-        rings, settled, voteless = self._installed.state(), self._settled(), self._voteless()
+        rings, settled, voteless = self._installed.state(), self._converged(), self._stale_partitions()
         state = NodeState(members.stamp, members.holder, rings, settled, stamp, voteless, self._unavailable())
         return json.dumps(state.to_json()).encode()
 
     def facts(self, _: bytes) -> bytes:
-        """What is known of all nodes: by the holder itself, or as the holder said last."""
+        """Returns the state of all nodes: the current view on the coordinator, and the last one received elsewhere."""
         if self.membership.is_holder:
             return facts_body(self._distribution.facts())
         if self._received is None:
@@ -328,7 +344,7 @@ class Agent:
         return b""
 
     def adopt_key(self, body: bytes) -> bytes:
-        """{"term", "key"}: the cluster's key, from the holder of that term."""
+        """Stores the cluster key from a body {"term", "key"}, which the coordinator of that term has sent."""
         fields = Fields.parse(body, "body")
         term = fields.number("term")
         members = self.membership.members
@@ -343,7 +359,7 @@ class Agent:
         return b""
 
     def change_user(self, body: bytes) -> bytes:
-        """{"account", "user", "value"}: a line of the proxy's users, as calls.UserLine has it."""
+        """Adds, changes or removes a user of this node's proxy. The body is a UserLine."""
         line = user_line_of(Fields.parse(body, "body"))
         if self._users is not None:
             with self._changing_users:
@@ -351,7 +367,7 @@ class Agent:
         return b""
 
     def put_access_keys(self, body: bytes) -> bytes:
-        """{"keys": [{"option", "value"}]}: lines of the proxy's filter."""
+        """Writes access keys to the file of this node's proxy. The body is {"keys": [{"option", "value"}]}."""
         lines = access_key_lines_of(Fields.parse(body, "body"))
         if self._access_keys is not None:
             with self._changing_users:
@@ -359,7 +375,7 @@ class Agent:
         return b""
 
     def report(self, name: str) -> bytes:
-        """For an administrator who looks at the whole cluster."""
+        """Returns one of this node's reports, for an administrator who views the whole cluster."""
         if name not in self._reports:
             raise NoReport(f"this machine has no report of its {name}")
         try:
@@ -368,35 +384,37 @@ class Agent:
             raise NoReport(str(error)) from None
 
     def look(self, body: bytes) -> bytes:
-        """{"drives": [{"name"}], "new": name or ""} of this node → a Look."""
+        """Inspects drives of this node and returns a DriveInspection. The body is {"drives": [{"name"}], "new": name or
+        ""}."""
         fields = Fields.parse(body, "body")
         held = [each.text("name", 255) for each in fields.objects("drives", DRIVES_MAX)]
-        with self._at_disks():
+        with self._drive_access():
             return json.dumps(self._drives.look(held, fields.text("new", 255)).to_json()).encode()
 
     def prepare(self, body: bytes) -> bytes:
-        """{"drive", "may_have_data"}: a drive of this node is ready for the rings to name it."""
+        """Prepares a drive of this node for addition to the rings. The body is {"drive", "may_have_data"}."""
         fields = Fields.parse(body, "body")
-        with self._at_disks():
+        with self._drive_access():
             self._drives.prepare(fields.text("drive", 255), may_have_data=fields.truth("may_have_data"))
         return b""
 
-    def _settled(self) -> int:
-        """Called in every round. While a drive hangs there is no evidence."""
-        return self._of_drives(self._settled_version, 0)
+    def _converged(self) -> int:
+        """Returns the ring version at which this node has converged, or 0 while a drive hangs. Every round calls it."""
+        return self._read_drives(self._converged_version, 0)
 
-    def _settled_version(self, node: str) -> int:
+    def _converged_version(self, node: str) -> int:
         return Settlement(self._directory, node, self._fs, self._clock).version()
 
-    def _voteless(self) -> int:
-        """Partitions that this node's drives have no vote for."""
-        return self._of_drives(self._votes_here.count, 0)
+    def _stale_partitions(self) -> int:
+        """Returns the number of partitions for which this node's drives are not in sync."""
+        return self._read_drives(self._drive_monitor.count, 0)
 
     def _unavailable(self) -> tuple[str, ...]:
-        return self._of_drives(self._votes_here.unavailable, ())
+        return self._read_drives(self._drive_monitor.unavailable, ())
 
-    def _of_drives(self, look: Callable[[str], T], unknown: T) -> T:
-        """look(name of this node), or `unknown` after DRIVES_S: a hung drive must not stop the rounds."""
+    def _read_drives(self, look: Callable[[str], T], unknown: T) -> T:
+        """Calls the function with this node's name. Returns `unknown` after DRIVES_S, so that a hung drive cannot stop
+        the rounds."""
         me = self.membership.me
         if me is None:
             return unknown
@@ -405,20 +423,21 @@ class Agent:
             try:
                 return look(me.name)
             except (DomainError, ConfigError, OSError):
-                return unknown  # Status says what is wrong with these files.
+                return unknown  # Status reports the problem with these files.
 
         key = f"{self._directory.root}: {look.__name__}"
         return of_drives({key: read}, DRIVES_S).get(key, unknown)
 
     @contextmanager
-    def _at_disks(self) -> Iterator[None]:
-        """A disk that hangs keeps whoever looks at it: that must not be every thread of the agent. Raises DisksBusy."""
-        if not self._disk_calls.acquire(blocking=False):
+    def _drive_access(self) -> Iterator[None]:
+        """Limits concurrent access to drives, so that a hung drive cannot block all threads of the agent. Raises
+        DrivesBusy."""
+        if not self._drive_calls.acquire(blocking=False):
             raise DisksBusy("the drives of this node are being looked at for others: a disk may hang; try again")
         try:
             yield
         finally:
-            self._disk_calls.release()
+            self._drive_calls.release()
 
     @property
     def _drives(self) -> LocalDrives:
@@ -429,7 +448,7 @@ class Agent:
         return LocalDrives(self._directory, me.name)
 
     def put_token_key(self, body: bytes) -> bytes:
-        """A key of the proxy's tokens, as calls.TokenKey has it."""
+        """Writes a token key to the file of this node's proxy. The body is a TokenKey."""
         key = token_key_of(Fields.parse(body, "body"))
         if self._token_keys is not None:
             with self._changing_users:
@@ -437,9 +456,9 @@ class Agent:
         return b""
 
     def rings(self, _: bytes) -> bytes:
-        """The rings of this node. Raises RingsRefused when they are not whole."""
+        """Returns this node's rings. Raises RingsRefused if they differ from the set that was installed last."""
         if self.membership.is_holder:
-            return packed(self._holder.rings(), self.membership.members.term)
+            return packed(self._coordinator.rings(), self.membership.members.term)
         return packed(self._installed.ring_set(), self.membership.members.term)
 
     def install(self, body: bytes) -> bytes:
@@ -459,9 +478,12 @@ class Agent:
         return b""
 
     @contextmanager
-    def _as_holder(self) -> Iterator[members_file.Members]:
-        """One change at a time, after a round: a holder that was away may have been replaced, and learns it from the
-        others. Raises NotHolder."""
+    def _as_coordinator(self) -> Iterator[members_file.Members]:
+        """Serializes changes, and runs a round before each one.
+
+        A coordinator that was offline may have been replaced, and the round lets it learn that from the other nodes.
+        Raises NotCoordinator.
+        """
         with self._changing:
             self._distribution.round()
             yield self.membership.require_holder()
@@ -480,8 +502,11 @@ def opened(
     access_keys: PutAccessKeys | None = None,
     reports: Reports | None = None,
 ) -> Agent:
-    """The agent of the node in a directory. round_s: for each exchange of a round. The others: see Agent. Raises
-    MembersError, CertificateError, KeyFileError."""
+    """Builds the agent of the node in a directory.
+
+    `round_s` is the timeout of each request in a round. Agent describes the other arguments. Raises MembersError,
+    CertificateError or KeyFileError.
+    """
     etc, fs, clock = directory.etc, fs or Fs(), clock or SystemClock()
     membership, fingerprint = own_membership(etc, fs)
     keys = KeyRing(etc, fs)
@@ -498,7 +523,8 @@ def opened(
 
 
 def own_membership(etc: Path, fs: Fs) -> tuple[Membership, str]:
-    """Which of the members the node in a directory is, and its fingerprint. Raises MembersError, CertificateError."""
+    """Returns the membership and the certificate fingerprint of the node in a directory. Raises MembersError or
+    CertificateError."""
     members = members_file.read(etc)
     if members is None:
         raise MembersError(

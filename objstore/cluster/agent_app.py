@@ -1,10 +1,11 @@
-"""The WSGI application of an agent: who may call what, how large a body may be, and which answer an error becomes.
+"""The agent's WSGI application: authentication, limits on body sizes, and the mapping of errors to responses.
 
-    GET  /healthcheck        anybody: "OK" while the process answers
-    POST /v1/join            who shows a join token
-    everything else          members, by signature (signature.py), looked at before a byte of body is read
+    GET  /healthcheck        any client; returns "OK"
+    POST /v1/join            a client that presents a join token
+    everything else          members, by signature (cluster/trust/signature.py)
 
-Bodies are JSON or rings (ring_pack.py). An error is {"error": text} with a status; texts never have secrets in them.
+The signature is verified before any of the body is read. Bodies are JSON or packed rings (cluster/state/ring_pack.py).
+An error response has a status and the body {"error": text}. The text never contains a secret.
 """
 
 from __future__ import annotations
@@ -38,12 +39,17 @@ _OCTETS = "application/octet-stream"
 _log = logging.getLogger("objstore.agent")
 
 InThread = Callable[[Callable[[], bytes]], bytes]
-"""Runs a call that blocks and returns or raises what it does."""
+"""Runs a blocking call in a native thread, and returns its result or raises its exception."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Route:
-    """call: of the agent. body_max: bytes. content_type: of the answer."""
+    """One route of the agent.
+
+    call: The Agent method that handles the request.
+    body_max: The maximum size of the request body in bytes.
+    content_type: The content type of the response.
+    """
 
     call: Callable[[Agent, bytes], bytes]
     body_max: int
@@ -95,33 +101,35 @@ class AgentApp:
             response = _error(error, request)
         return response(environ, start_response)
 
-    def _respond(self, request: Request, asked: tuple[str, str]) -> Response:
-        if asked == _HEALTH:
+    def _respond(self, request: Request, route_key: tuple[str, str]) -> Response:
+        if route_key == _HEALTH:
             return Response(HTTPStatus.OK, {"content-type": TEXT}, b"OK")
-        if asked == _JOIN:
+        if route_key == _JOIN:
             body, address = _body(request, _SMALL), str(request.environ.get("REMOTE_ADDR", ""))
             return Response(
                 HTTPStatus.OK, {"content-type": JSON}, self._in_thread(lambda: self._agent.join(body, address))
             )
-        _, digest = self._agent.verifier.sender(*asked, dict(request.headers()))
-        route = ROUTES.get(asked)
+        _, digest = self._agent.verifier.sender(*route_key, dict(request.headers()))
+        route = ROUTES.get(route_key)
         if route is None:
-            return _said(HTTPStatus.NOT_FOUND, "this agent does not know that request: is it of an older release?")
+            return _error_response(
+                HTTPStatus.NOT_FOUND, "this agent does not know that request: is it of an older release?"
+            )
         body = _body(request, route.body_max)
         if not is_digest_of(digest, body):
             raise NotSigned("the body is not the one that was signed")
-        answer = self._in_thread(lambda: route.call(self._agent, body))
-        return Response(HTTPStatus.OK, {"content-type": route.content_type}, answer)
+        result = self._in_thread(lambda: route.call(self._agent, body))
+        return Response(HTTPStatus.OK, {"content-type": route.content_type}, result)
 
 
-def _body(request: Request, most: int) -> bytes:
-    """Raises BodyTooLarge, before more than that was read."""
+def _body(request: Request, limit: int) -> bytes:
+    """Reads the request body. Raises BodyTooLarge as soon as it exceeds the limit."""
     length = request.content_length
-    if length is not None and length > most:
-        raise BodyTooLarge(most)
-    body = request.body.read(most + 1)
-    if len(body) > most:
-        raise BodyTooLarge(most)
+    if length is not None and length > limit:
+        raise BodyTooLarge(limit)
+    body = request.body.read(limit + 1)
+    if len(body) > limit:
+        raise BodyTooLarge(limit)
     return body
 
 
@@ -130,16 +138,16 @@ def _error(error: Exception, request: Request) -> Response:
         return Response(HTTPStatus.CONFLICT, {"content-type": JSON}, refusal(error))
     status = _STATUS.get(type(error))
     if status is not None or isinstance(error, BadRequest):
-        return _said(status or HTTPStatus.BAD_REQUEST, str(error))
+        return _error_response(status or HTTPStatus.BAD_REQUEST, str(error))
     if isinstance(error, OSError):
         _log.error("method=%s path=%r: %s", request.method, request.path, error)
-        return _said(HTTPStatus.INSUFFICIENT_STORAGE, f"the agent's own files: {error.strerror or error}")
+        return _error_response(HTTPStatus.INSUFFICIENT_STORAGE, f"the agent's own files: {error.strerror or error}")
     if isinstance(error, ConfigError):
-        return _said(HTTPStatus.SERVICE_UNAVAILABLE, f"this node's configuration: {error.problems[0]}")
+        return _error_response(HTTPStatus.SERVICE_UNAVAILABLE, f"this node's configuration: {error.problems[0]}")
     if isinstance(error, DomainError):
-        return _said(status_of(error) or HTTPStatus.CONFLICT, str(error))
+        return _error_response(status_of(error) or HTTPStatus.CONFLICT, str(error))
     _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
-    return _said(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; the agent's log says more")
+    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; the agent's log says more")
 
 
 _STATUS: dict[type[Exception], int] = {
@@ -151,7 +159,7 @@ _STATUS: dict[type[Exception], int] = {
 }
 
 
-def _said(status: int, text: str) -> Response:
-    """One printable line of JSON."""
+def _error_response(status: int, text: str) -> Response:
+    """Returns an error response whose text is one printable line."""
     line = "".join(character if character.isprintable() else " " for character in text)[:4000]
     return Response(status, {"content-type": JSON}, json.dumps({"error": line}).encode())

@@ -1,6 +1,7 @@
-"""What one agent, or a command with the cluster's key, asks another: signed requests, checked answers.
+"""Signed requests to an agent, from another agent or from a command that has the cluster key.
 
-Every call blocks, for its deadline at most. Answers that refuse are raised in the words of whoever refused.
+Every call blocks until its timeout at most, and validates the response. A refusal is raised with the reason that the
+peer gave.
 """
 
 from __future__ import annotations
@@ -23,27 +24,27 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.http.status import HTTPStatus, is_success
 
 ROUND_S = 5.0
-"""For each exchange of a round: a node that is down must not keep the others waiting."""
+"""Timeout of each request in a round. It is short, so that a node that is down does not delay the others."""
 ASK_S = 15.0
-"""For a question that somebody waits for."""
+"""Timeout of a request for which a user is waiting."""
 PUSH_S = 60.0
-"""A push of rings that takes longer than this counts as not arrived, and is tried again."""
+"""Timeout of a push of rings. A push that takes longer counts as failed and is retried."""
 DISK_S = 60.0
-"""For whoever has to look at disks."""
+"""Timeout of a request that inspects drives."""
 PLAN_S = 300.0
-"""The holder may have to rebalance large rings."""
+"""Timeout of a request for which the coordinator may have to rebalance large rings."""
 ACCESS_KEYS_MAX = 100
-"""Of one request; their lines take 4 KiB each at most."""
+"""Maximum number of access keys in one request. Each takes at most 4 KiB."""
 _USER_MAX = 4096
-_ROUND_ANSWER_MAX = 1 << 18
+_ROUND_RESPONSE_MAX = 1 << 18
 _REPORT_MAX = 1 << 22
 
 Exchange = Callable[..., Answer]
-"""As channel.exchange."""
+"""A function with the signature of channel.exchange()."""
 
 
 class Refusing(ChannelError):
-    """The peer answered no. Its reason is the text."""
+    """The peer refused the request. The message contains its reason."""
 
     def __init__(self, peer: Peer, status: int, reason: str) -> None:
         super().__init__(f"{peer}: {reason}")
@@ -52,7 +53,8 @@ class Refusing(ChannelError):
 
 @dataclass(frozen=True, slots=True)
 class UserLine:
-    """A user of the proxies' tempauth. value: key and groups as its line has them; None: there is no such user."""
+    """A tempauth user of the proxies. `value` has the key and groups as in the ini file, or is None to remove the
+    user."""
 
     account: str
     user: str
@@ -64,8 +66,12 @@ class UserLine:
 
 @dataclass(frozen=True, slots=True)
 class TokenKey:
-    """A key of the proxies' tokens, as fernet_keys has it. is_first: it makes them; else it opens them only. keep: keys
-    that stay, it included; 0: all."""
+    """A key for the proxies' auth tokens.
+
+    key: The key, in the format of the fernet_keys setting.
+    is_first: True if the key issues new tokens, and False if it only validates them.
+    keep: The number of keys to keep, including this one. 0 keeps all.
+    """
 
     key: str = field(repr=False)
     is_first: bool
@@ -77,7 +83,7 @@ class TokenKey:
 
 @dataclass(frozen=True, slots=True)
 class AccessKeyLine:
-    """An access key as a line of the proxy's filter has it (middleware/tempauth_keys). option: its name there."""
+    """An access key as an option and its value in the proxy's auth filter (middleware/tempauth_keys.py)."""
 
     option: str
     value: str = field(repr=False)
@@ -108,8 +114,12 @@ def user_line_of(fields: Fields) -> UserLine:
 
 @dataclass(frozen=True, slots=True)
 class Calls:
-    """Of one sender. key: of the cluster, to sign with now. sender: a node's id. round_s: for each exchange of a
-    round."""
+    """The RPC client of one sender.
+
+    key: Returns the cluster key that currently signs requests.
+    sender: The id of the sending node.
+    round_s: The timeout of each request in a round.
+    """
 
     key: Callable[[], bytes] = field(repr=False)
     sender: str
@@ -120,7 +130,7 @@ class Calls:
     def ask(
         self, peer: Peer, method: str, target: str, body: bytes = b"", *, timeout_s: float, answer_max: int = 1 << 20
     ) -> Answer:
-        """One signed request, whatever its answer. Raises ChannelError."""
+        """Sends one signed request and returns the response, whatever its status. Raises ChannelError."""
         headers: Mapping[str, str] = signed(
             self.key(), peer.fingerprint, self.sender, method, target, body, self.now_ms()
         )
@@ -129,36 +139,36 @@ class Calls:
     def body_of(
         self, peer: Peer, method: str, target: str, body: bytes = b"", *, timeout_s: float, answer_max: int = 1 << 20
     ) -> bytes:
-        """The body of a good answer. Raises ChannelError."""
-        answer = self.ask(peer, method, target, body, timeout_s=timeout_s, answer_max=answer_max)
-        if not is_success(answer.status):
-            raise refusing(peer, answer)
-        return answer.body
+        """Sends one signed request and returns the body of a successful response. Raises ChannelError."""
+        response = self.ask(peer, method, target, body, timeout_s=timeout_s, answer_max=answer_max)
+        if not is_success(response.status):
+            raise refusing(peer, response)
+        return response.body
 
     def announce(self, peer: Peer) -> None:
-        """Ask the holder for a round."""
+        """Requests an immediate round from the coordinator."""
         self.body_of(peer, "POST", "/v1/here", timeout_s=self.round_s)
 
-    # Rounds, by the holder
+    # Requests that the coordinator sends during a round
 
     def round(self, peer: Peer, facts: bytes) -> NodeState:
-        """Tell a node what is known (node_state.facts_body), and hear how it is. Raises ChannelError, BadFields."""
-        body = self.body_of(peer, "POST", "/v1/round", facts, timeout_s=self.round_s, answer_max=_ROUND_ANSWER_MAX)
+        """Sends an encoded ClusterView to a node and returns the node's state. Raises ChannelError or BadFields."""
+        body = self.body_of(peer, "POST", "/v1/round", facts, timeout_s=self.round_s, answer_max=_ROUND_RESPONSE_MAX)
         return node_state_of(Fields.parse(body, f"{peer}: state"))
 
     def push_members(self, peer: Peer, members: bytes) -> None:
-        """members: Members.to_json()."""
+        """Sends the members file, as encoded by Members.to_json()."""
         self.body_of(peer, "PUT", "/v1/members", members, timeout_s=self.round_s)
 
     def push_key(self, peer: Peer, key: bytes) -> None:
-        """key: as Agent.adopt_key has it."""
+        """Sends the cluster key, in the format that Agent.adopt_key() expects."""
         self.body_of(peer, "PUT", "/v1/key", key, timeout_s=self.round_s)
 
     def push_rings(self, peer: Peer, rings: bytes, *, is_forced: bool = False) -> None:
-        """rings: ring_pack.packed()."""
+        """Sends rings, as encoded by ring_pack.packed()."""
         self.body_of(peer, "PUT", "/v1/rings/forced" if is_forced else "/v1/rings", rings, timeout_s=PUSH_S)
 
-    # Questions
+    # Other requests
 
     def members(self, peer: Peer) -> Members:
         """Raises ChannelError, MembersError."""
@@ -173,7 +183,8 @@ class Calls:
         return parsed_facts(self.body_of(peer, "GET", "/v1/facts", timeout_s=timeout_s))
 
     def push_all(self, peer: Peer, *, is_forced: bool) -> ClusterFacts:
-        """Have the holder bring its rings to every node now; is_forced: also over files that came by hand."""
+        """Makes the coordinator push its rings to every node now. With `is_forced`, they replace files copied by
+        hand."""
         body = json.dumps({"is_forced": is_forced}).encode()
         return parsed_facts(self.body_of(peer, "POST", "/v1/push", body, timeout_s=PLAN_S))
 
@@ -182,44 +193,44 @@ class Calls:
         return Fields.parse(body, "token").text("token")
 
     def pause(self, peer: Peer, *, is_paused: bool) -> None:
-        """Whether further steps of changes follow by themselves. The holder asks every node first."""
+        """Pauses or resumes the automatic steps of changes. The coordinator contacts every node first."""
         self.body_of(peer, "POST", "/v1/steps", json.dumps({"is_paused": is_paused}).encode(), timeout_s=PLAN_S)
 
     def put_token_key(self, peer: Peer, key: TokenKey) -> None:
-        """Have a node's proxy use a key of tokens."""
+        """Installs a token key in a node's proxy."""
         self.body_of(peer, "PUT", "/v1/token-key", key.to_json(), timeout_s=self.round_s)
 
     def rotate_key(self, peer: Peer) -> str:
-        """Have the holder replace the cluster's key; how far that is, in words."""
+        """Makes the coordinator replace the cluster key, and returns a message that describes the progress."""
         body = self.body_of(peer, "POST", "/v1/rotate", timeout_s=PLAN_S)
         return Fields.parse(body, "answer").text("text", 4096)
 
     def change_user(self, peer: Peer, line: UserLine) -> None:
-        """Have a node's proxy know a user as given, or no more."""
+        """Adds, changes or removes a user of a node's proxy."""
         self.body_of(peer, "PUT", "/v1/users", line.to_json(), timeout_s=self.round_s)
 
     def put_access_keys(self, peer: Peer, lines: Sequence[AccessKeyLine]) -> None:
-        """Have a node's proxy know access keys, or that they were revoked. lines: ACCESS_KEYS_MAX at most."""
+        """Sends new or revoked access keys to a node's proxy, at most ACCESS_KEYS_MAX at a time."""
         self.body_of(peer, "PUT", "/v1/access-keys", access_keys_body(lines), timeout_s=self.round_s)
 
     def report(self, peer: Peer, name: str) -> Fields:
-        """What a node's machine says of itself: "status" or "requests". Raises ChannelError, BadFields."""
+        """Returns a node's "status" or "requests" report. Raises ChannelError or BadFields."""
         body = self.body_of(peer, "GET", f"/v1/reports/{name}", timeout_s=self.round_s, answer_max=_REPORT_MAX)
         return Fields.parse(body, f"{peer}: {name}")
 
     def look(self, peer: Peer, held: Sequence[str], new: str) -> Look:
-        """At drives of a node: see LocalDrives.look. Raises ChannelError, BadFields."""
+        """Runs LocalDrives.look() on a node. Raises ChannelError or BadFields."""
         body = json.dumps({"drives": [{"name": name} for name in held], "new": new}).encode()
-        answer = self.body_of(peer, "POST", "/v1/drives/look", body, timeout_s=DISK_S)
-        return look_of(Fields.parse(answer, f"{peer}: drives"))
+        response = self.body_of(peer, "POST", "/v1/drives/look", body, timeout_s=DISK_S)
+        return look_of(Fields.parse(response, f"{peer}: drives"))
 
     def prepare(self, peer: Peer, drive: str, *, may_have_data: bool) -> None:
-        """Have a node make a drive of its ready: see LocalDrives.prepare."""
+        """Runs LocalDrives.prepare() on a node."""
         body = json.dumps({"drive": drive, "may_have_data": may_have_data}).encode()
         self.body_of(peer, "POST", "/v1/drives/ready", body, timeout_s=DISK_S)
 
     def take_over(self, peer: Peer, *, is_lost: bool) -> str:
-        """Have a node become the holder; what it did, in words."""
+        """Makes a node the coordinator, and returns a message that describes what the node did."""
         body = json.dumps({"is_lost": is_lost}).encode()
         return Fields.parse(self.body_of(peer, "POST", "/v1/holder", body, timeout_s=PLAN_S), "answer").text("text")
 
@@ -229,7 +240,7 @@ def peer_of(member: Member) -> Peer:
 
 
 def refusing(peer: Peer, answer: Answer) -> Exception:
-    """What an answer that is no success becomes: the holder's own errors where it is one of those."""
+    """Returns the exception for a failed response. A 409 becomes the error that the coordinator raised."""
     if answer.status == HTTPStatus.CONFLICT:
         return refused(answer.body)
     try:

@@ -1,7 +1,8 @@
-"""The certificate of a node's agent: self-signed, known by its fingerprint, DIR/etc/agent.crt and agent.key (0600).
+"""The self-signed TLS certificate of a node's agent, in DIR/etc/agent.crt and agent.key (mode 0600).
 
-No authority signs anything here and no host name is compared: members pin each other's fingerprints, and a new node has
-the holder's in its token. Certificates do not expire; a node is put out by removing it from the members.
+There is no certificate authority, and host names are not checked. Members pin each other's fingerprints, and a new node
+takes the coordinator's fingerprint from its join token. Certificates do not expire. To exclude a node, remove it from
+the members.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class CertificateError(DomainError):
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """certificate, key: PEM. fingerprint: SHA-256 of the certificate in DER, hexadecimal."""
+    """A certificate and its private key in PEM, and the hexadecimal SHA-256 of the certificate's DER encoding."""
 
     certificate: bytes
     key: bytes = field(repr=False)
@@ -64,7 +65,7 @@ def fingerprint_of(der: bytes) -> str:
 
 
 def own_fingerprint(etc: Path) -> str:
-    """Of the certificate in a directory. Raises CertificateError."""
+    """Returns the fingerprint of the certificate in a directory. Raises CertificateError."""
     path = etc / CERTIFICATE_FILE
     try:
         return fingerprint_of(ssl.PEM_cert_to_DER_cert(path.read_text(encoding="ascii")))
@@ -75,7 +76,7 @@ def own_fingerprint(etc: Path) -> str:
 
 
 def client_context() -> ssl.SSLContext:
-    """For require_fingerprint(): nothing else says who the peer is."""
+    """Returns a context that verifies nothing. The caller must authenticate the peer with is_pinned()."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.check_hostname = False
@@ -84,5 +85,5 @@ def client_context() -> ssl.SSLContext:
 
 
 def is_pinned(der: bytes | None, fingerprint: str) -> bool:
-    """Whether a peer showed the certificate that is expected of it."""
+    """Returns whether a peer presented the certificate with the expected fingerprint."""
     return der is not None and hmac.compare_digest(fingerprint_of(der), fingerprint)

@@ -1,7 +1,8 @@
-"""What a change of drives will cost, as a value that people read and nodes send: moves, bytes, refusals. Pure.
+"""The plan for a change of drives: its moves, the bytes to copy, and any refusals. This module does no I/O.
 
-Made by cluster/placement.py, shown by the commands. Only one replica of a partition moves per step, and the next step
-waits for min_part_hours; a refused plan has at least one refusal and is never applied.
+cluster/rebalance/placement.py computes plans, nodes exchange them as JSON, and commands display them. Each step moves
+at most one replica of a partition, and the next step waits for min_part_hours. A plan that has a refusal is never
+applied.
 """
 
 from __future__ import annotations
@@ -12,22 +13,22 @@ from dataclasses import dataclass, field
 from typing import Any
 
 Place = tuple[str, int, str]
-"""(ip, port, device): how a ring names a drive."""
+"""The (ip, port, device) by which a ring identifies a drive."""
 
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What is known about the data, gathered by whoever can see it.
+    """Measured sizes of the stored data and of the free space.
 
-    partition_bytes: ring name → bytes that one replica of a partition takes, on average; missing: not known. room: of
-    drives, under each of their ports: bytes that may still come.
+    partition_bytes: The average size of one partition replica, by ring name. Rings of unknown size are omitted.
+    room: The free bytes of each drive, listed under each of its ports.
     """
 
     partition_bytes: Mapping[str, int] = field(default_factory=dict)
     room: Mapping[Place, int] = field(default_factory=dict)
 
     def and_of(self, other: Usage) -> Usage:
-        """With what another node has seen; of sizes that both have, the larger."""
+        """Merges another node's measurements with these. If both have a partition size, the larger one is kept."""
         sizes = {
             ring: max(self.partition_bytes.get(ring, 0), other.partition_bytes.get(ring, 0))
             for ring in {*self.partition_bytes, *other.partition_bytes}
@@ -37,7 +38,7 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class DriveMoves:
-    """Partition replicas that one drive of a ring gets and gives away, over all steps."""
+    """The number of partition replicas that one drive gains and loses in one ring, over all steps."""
 
     ip: str
     port: int
@@ -48,7 +49,11 @@ class DriveMoves:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """moves: partition replicas that change their drive. wait_s: from the step before (the first: from now)."""
+    """One step of a rebalance.
+
+    moves: The number of partition replicas that change their drive.
+    wait_s: The delay after the previous step, or from now for the first step.
+    """
 
     moves: int
     wait_s: int
@@ -56,8 +61,12 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class RingMoves:
-    """One ring. steps: the first is what applying does, with 0 moves when min_part_hours holds everything back.
-    is_more: the last step listed is not the last there will be. partition_bytes: None when nobody knows."""
+    """The moves in one ring.
+
+    steps: Applying the plan performs the first step, which has 0 moves if min_part_hours holds everything back.
+    is_more: True if further steps follow the last one listed.
+    partition_bytes: The average size of a partition replica, or None if it is unknown.
+    """
 
     ring: str
     steps: tuple[Step, ...]
@@ -75,14 +84,18 @@ class RingMoves:
 
     @property
     def busiest_bytes(self) -> int:
-        """Of the drive that reads and writes most."""
+        """The bytes that the busiest drive reads and writes."""
         return (self.partition_bytes or 0) * max((drive.gains + drive.gives for drive in self.drives), default=0)
 
 
 @dataclass(frozen=True, slots=True)
 class ChangePlan:
-    """version: of the rings it was made for; apply with this one. released: old replicas of earlier steps that leave
-    their quorums, without evidence that the new ones are in sync."""
+    """The plan for all rings.
+
+    version: The ring version for which the plan was computed. Pass it to apply().
+    released: The number of old replicas from earlier steps that leave their quorums without evidence that the new
+    replicas are in sync.
+    """
 
     version: int
     rings: tuple[RingMoves, ...]
@@ -108,25 +121,27 @@ class ChangePlan:
 
     @property
     def next_s(self) -> int | None:
-        """When the second step will be possible, after the first; None when there is none."""
+        """The delay between the first and the second step, or None if there is no second step."""
         return max((ring.steps[1].wait_s for ring in self.rings if len(ring.steps) > 1), default=None)
 
     def copying_s(self, rate: float) -> float:
-        """Seconds of copying, without the waits, when a drive reads and writes `rate` bytes a second. Drives work side
-        by side; rings one after the other, which is the worst."""
+        """Estimates the seconds of copying, excluding waits, if a drive reads and writes `rate` bytes per second.
+
+        The estimate assumes that drives work in parallel and, as the worst case, that rings are processed in sequence.
+        """
         return sum(ring.busiest_bytes for ring in self.rings) / rate
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the plan as JSON values."""
         return dataclasses.asdict(self)
 
 
 class InvalidPlan(ValueError):
-    """JSON that is no plan."""
+    """The JSON value is not a valid plan."""
 
 
 def plan_from_json(value: object) -> ChangePlan:
-    """Raises InvalidPlan for anything to_json would not have made."""
+    """Parses the output of to_json(). Raises InvalidPlan for any other value."""
     try:
         return _plan(value)
     except (KeyError, TypeError, ValueError, AttributeError) as error:

@@ -1,7 +1,8 @@
-"""What may be changed about the drives of a cluster, as values that travel between nodes as JSON. Pure.
+"""The changes that can be made to a cluster's drives, and their JSON encoding. This module does no I/O.
 
-A command makes a Change, the holder of the builders (cluster/holder.py) plans and applies it; on the way lies the
-network, so from_json trusts nothing. Evidence travels along: whoever can look at a drive says what is left on it.
+A command creates a Change, and the ring coordinator (cluster/rebalance/coordinator.py) plans and applies it. Changes
+cross the network, so from_json() validates every field. A removal carries its own evidence: the number of partitions
+that the drive's node found on it.
 
     {"change": "drain-drive", "node": {"name": "n2", "ip": "10.0.0.2", "ports": {"object": 6200, "container": 6201,
      "account": 6202}}, "drive": "d1"}
@@ -16,19 +17,19 @@ from typing import Any
 from objstore.cluster.directory import STORAGE_KINDS
 
 DRIVES_MAX = 1000
-"""Of one change: more than a machine has, less than a peer could fill memory with."""
+"""Maximum number of drives in one change. It exceeds what a node has, and bounds the memory that a peer can use."""
 _TEXT_MAX = 255
 _NUMBER_MAX = (1 << 31) - 1
 _PORT_MAX = 65535
 
 
 class InvalidChange(ValueError):
-    """JSON that is no change; the text names the field, its value and what was expected."""
+    """The JSON value is not a valid change. The message names the field, its value and what was expected."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeAddress:
-    """A node, as rings know it: the address of its servers. name: what people call it, only for messages."""
+    """The addresses of a node's servers, which identify the node in the rings. `name` is used only in messages."""
 
     name: str
     ip: str
@@ -37,13 +38,17 @@ class NodeAddress:
     account_port: int
 
     def port(self, kind: str) -> int:
-        """kind: of STORAGE_KINDS."""
+        """Returns the port of the server of this kind, which is one of STORAGE_KINDS."""
         return {"object": self.object_port, "container": self.container_port, "account": self.account_port}[kind]
 
 
 @dataclass(frozen=True, slots=True)
 class NewDrive:
-    """name: of its directory below the node's `devices`. weight: its share of the partitions, relative to others."""
+    """A drive to add.
+
+    name: The name of its directory under the node's `devices`.
+    weight: Its share of the partitions, relative to other drives.
+    """
 
     name: str
     weight: float
@@ -51,8 +56,8 @@ class NewDrive:
 
 @dataclass(frozen=True, slots=True)
 class AddDrives:
-    """Drives of a node, which may be new itself, join all rings. zone: the node's failure domain; every drive of a
-    node has the same."""
+    """The addition of drives to all rings. The node may be new. `zone` is the failure domain of all the node's
+    drives."""
 
     node: NodeAddress
     zone: int
@@ -62,7 +67,8 @@ class AddDrives:
 
 @dataclass(frozen=True, slots=True)
 class DrainDrive:
-    """Its partitions go to others, as fast as one replica of each may move; it keeps serving what it has."""
+    """The move of a drive's partitions to other drives, one replica of each at a time. The drive keeps serving its
+    data."""
 
     node: NodeAddress
     drive: str
@@ -70,8 +76,10 @@ class DrainDrive:
 
 @dataclass(frozen=True, slots=True)
 class ReplaceDrive:
-    """The drive `by`, of the same node, takes over every partition of `drive`, which leaves the rings in that step.
-    is_lost: as for RemoveDrive."""
+    """The transfer of all partitions of `drive` to the drive `by` on the same node.
+
+    `drive` leaves the rings in the same step. `is_lost` has the same meaning as in RemoveDrive.
+    """
 
     node: NodeAddress
     drive: str
@@ -81,8 +89,11 @@ class ReplaceDrive:
 
 @dataclass(frozen=True, slots=True)
 class RemoveDrive:
-    """A drive leaves the rings. left: partitions somebody has just counted on it, None when nobody could look.
-    is_lost: it is dead, and nothing on it will ever be read again."""
+    """The removal of a drive from the rings.
+
+    left: The number of partitions just counted on the drive, or None if the drive could not be inspected.
+    is_lost: True if the drive is dead and its data will never be read again.
+    """
 
     node: NodeAddress
     drive: str
@@ -92,14 +103,14 @@ class RemoveDrive:
 
 @dataclass(frozen=True, slots=True)
 class DrainNode:
-    """As DrainDrive, for every drive of a node."""
+    """The equivalent of DrainDrive for every drive of a node."""
 
     node: NodeAddress
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveNode:
-    """As RemoveDrive, for every drive of a node; left: on all of them together."""
+    """The equivalent of RemoveDrive for every drive of a node. `left` is the total over all its drives."""
 
     node: NodeAddress
     left: int | None = None
@@ -108,7 +119,7 @@ class RemoveNode:
 
 @dataclass(frozen=True, slots=True)
 class Continue:
-    """The next step of what earlier changes could not move at once."""
+    """The next step of earlier changes that could not move everything at once."""
 
 
 Change = AddDrives | DrainDrive | ReplaceDrive | RemoveDrive | DrainNode | RemoveNode | Continue
@@ -125,7 +136,7 @@ _CLASSES = {name: kind for kind, name in _NAMES.items()}
 
 
 def to_json(change: Change) -> dict[str, Any]:
-    """Any: what JSON has. from_json(to_json(change)) == change."""
+    """Returns a change as JSON values, such that from_json(to_json(change)) == change."""
     fields = {name: getattr(change, name) for name in change.__dataclass_fields__}
     if "node" in fields:
         fields["node"] = address_to_json(fields["node"])
@@ -135,7 +146,7 @@ def to_json(change: Change) -> dict[str, Any]:
 
 
 def from_json(value: object) -> Change:
-    """Raises InvalidChange for anything to_json would not have made."""
+    """Parses the output of to_json(). Raises InvalidChange for any other value."""
     fields = _Object(value, "a change")
     name = fields.text("change")
     if name not in _CLASSES:
@@ -189,7 +200,7 @@ def _new_drive(value: object) -> NewDrive:
 
 
 class _Object:
-    """Typed access to a JSON object that somebody sent."""
+    """Typed access to a JSON object from a peer."""
 
     def __init__(self, value: object, what: str) -> None:
         if not isinstance(value, Mapping):
@@ -203,7 +214,7 @@ class _Object:
             raise InvalidChange(f"{self._what} has {_shown(unknown[0])}: expected only {', '.join(sorted(names))}")
 
     def get(self, name: str) -> Any:
-        """Any: as it came; absent is None."""
+        """Returns the unvalidated value, or None if it is absent."""
         return self._value.get(name)
 
     def text(self, name: str) -> str:

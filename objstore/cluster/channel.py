@@ -1,7 +1,8 @@
-"""One exchange with an agent: TLS, the peer's certificate compared with the fingerprint that is known, the request.
+"""One HTTP request to an agent, over TLS with a pinned certificate.
 
-Nothing is sent before the fingerprint was right. Blocking, by the standard library's sockets: the agent calls it in
-native threads, commands call it as it is. Every exchange has a deadline as a whole; answers have a limit.
+Nothing is sent until the peer's certificate has matched the known fingerprint. The calls use blocking sockets, so the
+agent runs them in native threads and commands call them directly. Each request has an overall deadline, and each
+response has a size limit.
 """
 
 from __future__ import annotations
@@ -18,20 +19,20 @@ from objstore.http.head import RESPONSE_LIMITS, HeadError, HeadScanner, head_byt
 from objstore.runtime.listen import shown
 
 ANSWER_MAX = 1 << 20
-_PIECE = 65536
+_CHUNK_BYTES = 65536
 
 
 class ChannelError(DomainError):
-    """No answer: says whom and why."""
+    """A request to an agent failed. The message names the peer and the cause."""
 
 
 class WrongCertificate(ChannelError):
-    """Somebody else answers at that address."""
+    """The server at the address is not the expected agent."""
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """An agent. fingerprint: of its certificate."""
+    """The address of an agent and the fingerprint of its certificate."""
 
     ip: str
     port: int
@@ -43,7 +44,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """local_ip: ours, as the peer saw it."""
+    """A response from an agent. `local_ip` is the local address of the connection."""
 
     status: int
     body: bytes
@@ -61,11 +62,11 @@ def exchange(
     timeout_s: float,
     answer_max: int = ANSWER_MAX,
 ) -> Answer:
-    """answer_max: bytes of its body. Raises ChannelError."""
+    """Sends one request and returns the response, whose body may have `answer_max` bytes. Raises ChannelError."""
     deadline = time.monotonic() + timeout_s
     try:
         with socket.create_connection((peer.ip, peer.port), timeout_s) as plain:
-            plain.settimeout(_left(deadline))
+            plain.settimeout(_remaining_s(deadline))
             with client_context().wrap_socket(plain) as secure:
                 if not is_pinned(secure.getpeercert(binary_form=True), peer.fingerprint):
                     raise WrongCertificate(
@@ -89,16 +90,22 @@ def _send(secure: ssl.SSLSocket, data: bytes, deadline: float) -> None:
     view = memoryview(data)
     try:
         while view:
-            secure.settimeout(_left(deadline))
-            view = view[secure.send(view[:_PIECE]) :]
+            secure.settimeout(_remaining_s(deadline))
+            view = view[secure.send(view[:_CHUNK_BYTES]) :]
     except (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
-        # A peer may refuse before it has read a large body: its answer says why, if it still arrives.
+        # A peer may refuse a request before it has read a large body. Its response gives the reason, if it arrives.
         return
 
 
 def answer_on(sock: socket.socket, peer: object, deadline: float, most: int) -> Answer:
-    """What a peer answers to a request that has been sent. peer: as errors name it. deadline: by time.monotonic().
-    most: bytes of its body. Raises ChannelError, HeadError, OSError."""
+    """Reads the response to a request that has been sent.
+
+    peer: The name of the peer in error messages.
+    deadline: A value of time.monotonic().
+    most: The maximum size of the body in bytes.
+
+    Raises ChannelError, HeadError or OSError.
+    """
     scanner = HeadScanner(RESPONSE_LIMITS)
     found = None
     while found is None:
@@ -116,15 +123,15 @@ def answer_on(sock: socket.socket, peer: object, deadline: float, most: int) -> 
 
 
 def _received(sock: socket.socket, peer: object, deadline: float) -> bytes:
-    # Set for every read: a peer that sends a byte now and then would else keep us for ever.
-    sock.settimeout(_left(deadline))
-    data = sock.recv(_PIECE)
+    # Set the timeout for every read. Otherwise a peer that trickles bytes could block the caller forever.
+    sock.settimeout(_remaining_s(deadline))
+    data = sock.recv(_CHUNK_BYTES)
     if not data:
         raise ChannelError(f"{peer}: closed before its answer was whole")
     return data
 
 
-def _left(deadline: float) -> float:
+def _remaining_s(deadline: float) -> float:
     left_s = deadline - time.monotonic()
     if left_s <= 0:
         raise TimeoutError

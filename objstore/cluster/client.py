@@ -1,7 +1,7 @@
-"""What commands on any node of a cluster use to have its holder change drives, rings and members.
+"""The client with which commands on any node send changes of drives, rings and members to the ring coordinator.
 
-connect() reads DIR/etc: the members file says who holds the builders, the cluster's key signs. The local agent keeps
-that file up to date, so the command goes to the holder itself, by one connection and not by two.
+connect() reads DIR/etc, where the members file names the coordinator and the cluster key signs the requests. The local
+agent keeps that file up to date, so a command connects to the coordinator directly instead of through its agent.
 """
 
 from __future__ import annotations
@@ -27,8 +27,11 @@ from objstore.runtime.fs import Fs
 
 
 class HolderClient:
-    """A Planner (holder.py) on whichever node holds the builders. Besides what a Planner raises, everything raises
-    ChannelError: the holder does not answer, or refuses, in words for a human."""
+    """A Planner (cluster/rebalance/coordinator.py) that runs on whichever node is the coordinator.
+
+    In addition to a Planner's errors, every method raises ChannelError if the peer does not respond or refuses. The
+    message is meant for the user.
+    """
 
     def __init__(self, members: Members, me: Member, calls: Calls) -> None:
         self.members = members
@@ -37,7 +40,7 @@ class HolderClient:
 
     @property
     def is_holder(self) -> bool:
-        """Whether this node holds the builders itself."""
+        """Whether this node is the coordinator."""
         return self.members.holder == self.me.id
 
     @property
@@ -45,8 +48,9 @@ class HolderClient:
         return peer_of(self.members.holding)
 
     @contextmanager
-    def _at_holder(self) -> Iterator[Peer]:
-        """Whom to ask; one that does not answer is named, with what to do."""
+    def _at_coordinator(self) -> Iterator[Peer]:
+        """Yields the coordinator's address. If the coordinator is unreachable, adds its name and the next step to the
+        error."""
         try:
             yield self.holder
         except Refusing:
@@ -58,84 +62,91 @@ class HolderClient:
             ) from None
 
     def version(self) -> int:
-        with self._at_holder() as holder:
-            body = self._calls.body_of(holder, "GET", "/v1/version", timeout_s=PLAN_S)
+        with self._at_coordinator() as coordinator:
+            body = self._calls.body_of(coordinator, "GET", "/v1/version", timeout_s=PLAN_S)
         return Fields.parse(body, "answer").number("version")
 
     def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
         body = asked(change, usage)
-        with self._at_holder() as holder:
+        with self._at_coordinator() as coordinator:
             return plan_of(
-                self._calls.body_of(holder, "POST", "/v1/plan", body, timeout_s=PLAN_S, answer_max=BYTES_MAX)
+                self._calls.body_of(coordinator, "POST", "/v1/plan", body, timeout_s=PLAN_S, answer_max=BYTES_MAX)
             )
 
     def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet:
-        """Raises VersionConflict, ChangeRefused, ForeignRing too. After a ChannelError it may have been done: look."""
+        """Applies a change. Raises VersionConflict, ChangeRefused or ForeignRing. After a ChannelError the change may
+        or may not have been applied."""
         body = asked(change, usage, expected_version)
-        with self._at_holder() as holder:
-            answer = self._calls.body_of(holder, "POST", "/v1/apply", body, timeout_s=PLAN_S, answer_max=BYTES_MAX)
-        return unpacked(answer)[1]
+        with self._at_coordinator() as coordinator:
+            response = self._calls.body_of(
+                coordinator, "POST", "/v1/apply", body, timeout_s=PLAN_S, answer_max=BYTES_MAX
+            )
+        return unpacked(response)[1]
 
     def facts(self, timeout_s: float = ASK_S) -> ClusterFacts:
-        """What the holder knows of every node."""
-        with self._at_holder() as holder:
-            return self._calls.facts(holder, timeout_s)
+        """Returns the coordinator's view of all nodes."""
+        with self._at_coordinator() as coordinator:
+            return self._calls.facts(coordinator, timeout_s)
 
     def local_facts(self, timeout_s: float) -> ClusterFacts:
-        """What this node's own agent knows, from the holder."""
+        """Returns the view that this node's agent last received from the coordinator."""
         return self._calls.facts(peer_of(self.me), timeout_s)
 
     def push(self, *, is_forced: bool) -> ClusterFacts:
-        """Bring the holder's rings to every node now; what is known then. is_forced: also over files that came there by
-        hand."""
-        with self._at_holder() as holder:
-            return self._calls.push_all(holder, is_forced=is_forced)
+        """Pushes the coordinator's rings to every node now and returns the resulting view. With `is_forced`, the rings
+        also replace files that were copied by hand."""
+        with self._at_coordinator() as coordinator:
+            return self._calls.push_all(coordinator, is_forced=is_forced)
 
     def pause(self, *, is_paused: bool) -> None:
-        """Whether further steps of changes wait, or follow by themselves."""
-        with self._at_holder() as holder:
-            self._calls.pause(holder, is_paused=is_paused)
+        """Pauses or resumes the automatic steps of changes."""
+        with self._at_coordinator() as coordinator:
+            self._calls.pause(coordinator, is_paused=is_paused)
 
     def change_user(self, node: Member, line: UserLine) -> None:
-        """On one node's proxy."""
+        """Adds, changes or removes a user of one node's proxy."""
         self._calls.change_user(peer_of(node), line)
 
     def put_access_keys(self, node: Member, lines: Sequence[AccessKeyLine]) -> None:
-        """On one node's proxy."""
+        """Sends new or revoked access keys to one node's proxy."""
         self._calls.put_access_keys(peer_of(node), lines)
 
     def report(self, node: Member, name: str) -> Fields:
-        """What any node's machine says of itself: see Calls.report."""
+        """Returns a report of any node. See AgentRpc.report()."""
         return self._calls.report(peer_of(node), name)
 
     def look(self, node: Member, held: Sequence[str], new: str) -> Look:
-        """At drives of any node."""
+        """Inspects drives of any node."""
         return self._calls.look(peer_of(node), held, new)
 
     def prepare(self, node: Member, drive: str, *, may_have_data: bool) -> None:
-        """Have any node make a drive ready for the rings to name it."""
+        """Prepares a drive of any node for addition to the rings."""
         self._calls.prepare(peer_of(node), drive, may_have_data=may_have_data)
 
     def put_token_key(self, node: Member, key: TokenKey) -> None:
-        """On one node's proxy."""
+        """Installs a token key in one node's proxy."""
         self._calls.put_token_key(peer_of(node), key)
 
     def new_token(self) -> str:
-        with self._at_holder() as holder:
-            return self._calls.new_token(holder)
+        with self._at_coordinator() as coordinator:
+            return self._calls.new_token(coordinator)
 
     def rotate_key(self) -> str:
-        """Replace the cluster's key on all nodes; says how far that is."""
-        with self._at_holder() as holder:
-            return self._calls.rotate_key(holder)
+        """Replaces the cluster key on all nodes, and returns a message that describes the progress."""
+        with self._at_coordinator() as coordinator:
+            return self._calls.rotate_key(coordinator)
 
     def take_over(self, *, is_lost: bool) -> str:
-        """Make this node the holder; says how it went."""
+        """Makes this node the coordinator, and returns a message that describes the result."""
         return self._calls.take_over(peer_of(self.me), is_lost=is_lost)
 
 
 def connect(directory: ClusterDirectory) -> HolderClient:
-    """Raises MembersError (also when DIR has no members file: see is_of_several), CertificateError, KeyFileError."""
+    """Returns a client for the node in a directory.
+
+    Raises CertificateError, KeyFileError or MembersError, the last also if there is no members file (see
+    is_multi_node()).
+    """
     membership, _ = own_membership(directory.etc, Fs())
     assert membership.me is not None, "found by its certificate"
     calls = Calls(KeyRing(directory.etc, Fs()).signing, membership.node_id)
@@ -143,5 +154,5 @@ def connect(directory: ClusterDirectory) -> HolderClient:
 
 
 def is_of_several(directory: ClusterDirectory) -> bool:
-    """Whether a directory is a node among others, whose rings are changed by its holder's agent."""
+    """Returns whether a directory is one node of a cluster whose rings are changed by the coordinator's agent."""
     return directory.members_file.exists()

@@ -1,12 +1,15 @@
-"""The cluster's key, which members sign with: DIR/etc/cluster.key (0600), and how it becomes another one.
+"""The cluster key, with which members sign requests, and the phases of its rotation.
 
-    <64 hex>                                       256 bits, the key of a cluster that never had another
-    <64 hex> LF generation 2 announced <64 hex>    signed with the first; the second will be the key
-    <64 hex> LF generation 2 replaced <64 hex>     signed with the first; the second was the key, and is still good
-    <64 hex> LF generation 2 settled               the second is forgotten
+DIR/etc/cluster.key (mode 0600) has one of these forms:
 
-A key is replaced in that order, and a node takes a state over only after the last one was confirmed by all
-(rotation.py): so whatever two nodes are in, each accepts what the other signs with. (generation, state) orders them.
+    <64 hex>                                       the cluster's original key, of 256 bits
+    <64 hex> LF generation 2 announced <64 hex>    the first key signs; the second will replace it
+    <64 hex> LF generation 2 replaced <64 hex>     the first key signs; the second is the old key, still accepted
+    <64 hex> LF generation 2 settled               the old key has been discarded
+
+A rotation passes through the phases in this order, and a node enters a phase only after all nodes have confirmed the
+previous one (cluster/agent/key_rotation.py). Any two nodes therefore accept each other's signatures throughout. States
+are ordered by (generation, phase).
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ from objstore.runtime.fs import Fs
 KEY_FILE = "cluster.key"
 KEY_BYTES = 32
 TEXT_MAX = 256
-"""Characters of the file."""
+"""Maximum length of the file in characters."""
 _MODE = 0o600
 _FORM = re.compile(
     r"([0-9a-f]{64})(?:\ngeneration ([1-9][0-9]{0,8}) (?:(settled)|(announced|replaced) ([0-9a-f]{64})))?\Z"
@@ -35,11 +38,11 @@ _FORM = re.compile(
 
 
 class KeyFileError(DomainError):
-    """The cluster key cannot be used. Never quotes it."""
+    """The cluster key cannot be used. The message never contains the key."""
 
 
 class KeyRefused(DomainError):
-    """Another key is not taken over."""
+    """A new key was not adopted."""
 
 
 class Phase(IntEnum):
@@ -49,13 +52,13 @@ class Phase(IntEnum):
 
 
 KeyStamp = tuple[int, int]
-"""(generation, phase): the later is the larger."""
+"""The (generation, phase) of a key. A later state compares greater."""
 OLDEST: KeyStamp = (0, Phase.SETTLED)
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterKey:
-    """signing: what to sign with. other: what is accepted besides, in any phase but SETTLED."""
+    """The key that signs, and in `other` a second key that is accepted in every phase except SETTLED."""
 
     signing: bytes = field(repr=False)
     generation: int = 0
@@ -71,19 +74,19 @@ class ClusterKey:
         return (self.signing,) if self.other is None else (self.signing, self.other)
 
     def announcing(self, key: bytes, generation: int) -> ClusterKey:
-        """The beginning of the end of this one."""
+        """Returns the first state of a rotation to a new key."""
         assert self.phase is Phase.SETTLED and generation > self.generation
         return ClusterKey(self.signing, generation, Phase.ANNOUNCED, key)
 
     def following(self) -> ClusterKey:
-        """What comes when every member has confirmed this one."""
+        """Returns the state that follows once every member has confirmed this one."""
         if self.phase is Phase.ANNOUNCED:
             assert self.other is not None
             return ClusterKey(self.other, self.generation, Phase.REPLACED, self.signing)
         return ClusterKey(self.signing, self.generation)
 
     def text(self) -> str:
-        """As it stands in the file, without the last LF."""
+        """Returns the content of the key file, without the final newline."""
         if self.stamp == OLDEST:
             return self.signing.hex()
         other = f" {self.other.hex()}" if self.other is not None else ""
@@ -91,7 +94,7 @@ class ClusterKey:
 
 
 def parse(text: str, where: str) -> ClusterKey:
-    """The inverse of text(). Raises KeyFileError, which begins with `where`."""
+    """Parses the output of text(). Raises KeyFileError with a message that begins with `where`."""
     matched = _FORM.match(text.strip())
     if matched is None:
         raise KeyFileError(f"{where}: expected {2 * KEY_BYTES} hexadecimal digits; copy it from another node")
@@ -105,7 +108,7 @@ def parse(text: str, where: str) -> ClusterKey:
 
 
 def key_body(key: ClusterKey, term: int) -> bytes:
-    """What the holder of a term sends."""
+    """Returns the request body with which the coordinator of a term distributes a key."""
     return json.dumps({"term": term, "key": key.text()}).encode()
 
 
@@ -114,7 +117,7 @@ def new_key() -> bytes:
 
 
 class KeyRing:
-    """The key of a directory, for the threads of one process. Raises KeyFileError."""
+    """The cluster key of a directory, shared by the threads of one process. The constructor raises KeyFileError."""
 
     def __init__(self, etc: Path, fs: Fs) -> None:
         self._path = etc / KEY_FILE
@@ -138,7 +141,8 @@ class KeyRing:
         return self._current.accepted
 
     def adopt(self, new: ClusterKey) -> bool:
-        """Durable when this returns; False when it is known already. Raises KeyRefused, OSError."""
+        """Durably stores a later state of the key. Returns False if the state is not newer. Raises KeyRefused or
+        OSError."""
         with self._lock:
             if new.stamp <= self._current.stamp:
                 return False

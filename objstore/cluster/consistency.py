@@ -1,7 +1,7 @@
-"""What a cluster promises to readers, in sentences for `objstore status`: what was chosen, and what stands in its way.
+"""The lines of `objstore status` that state the configured consistency and anything that currently limits it.
 
-Storage servers of other machines are asked whether they take part (wire/times.py). One that does not answer is not
-named here: the verdict speaks of it.
+Storage servers on other nodes are queried for their support of strong consistency (wire/times.py). A server that does
+not respond is left out here, because the health rules report it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from objstore.runtime.listen import Address, shown
 from objstore.wire.times import AVAILABLE, CONSISTENCY, STRONG
 
 ASK_S = 0.4
-"""Of the two seconds that status has."""
+"""The share of status's two seconds that these queries may take."""
 _AT_ONCE = 32
 _NAMED_AT_MOST = 5
 _POLICY_SECTION = "proxy-server:policy:"
@@ -31,21 +31,27 @@ _MEANINGS = {
 
 
 def consistency(directory: ClusterDirectory, reasons: Iterable[Reason]) -> list[str]:
-    """As sentences(); none where the files cannot be read, which is among the reasons. Blocks for ASK_S at most."""
+    """Returns the lines that sentences() produces for a directory. Blocks for PROBE_TIMEOUT_S at most.
+
+    The list is empty if the configuration cannot be read, which status reports as a separate problem.
+    """
     try:
         servers = glance(directory)
         chosen, by_policy = _chosen(servers)
     except ConfigError:
         return []
-    unaware = _unaware(servers) if STRONG in (chosen, *by_policy.values()) else []
+    unaware = _unsupporting_servers(servers) if STRONG in (chosen, *by_policy.values()) else []
     return sentences(chosen, by_policy, unaware, reasons)
 
 
 def sentences(
     chosen: str, by_policy: Mapping[str, str], unaware: Sequence[Address], reasons: Iterable[Reason]
 ) -> list[str]:
-    """The first says what was chosen. by_policy: choices for objects, by the policy's name. unaware: servers that do
-    not take part. Pure."""
+    """Returns the lines to display, beginning with the configured consistency. This function does no I/O.
+
+    by_policy: The consistency of objects, by policy name.
+    unaware: The servers that do not support strong consistency.
+    """
     found = [_MEANINGS[chosen]]
     found += [f"objects of policy {name} are {_MEANINGS[own]}" for name, own in by_policy.items() if own != chosen]
     if STRONG not in (chosen, *by_policy.values()):
@@ -60,33 +66,34 @@ def sentences(
 
 
 def _chosen(servers: Sequence[ServerFile]) -> tuple[str, dict[str, str]]:
-    """As the proxy here has it (proxy/settings.py); without one, as swift.conf does. Raises ConfigError."""
+    """Returns the consistency configured for the local proxy (proxy/settings.py), or in swift.conf if there is no
+    proxy. Raises ConfigError."""
     server = next((each for each in servers if each.role == "proxy-server"), servers[0])
     cluster = load_cluster(server.swift_dir)
 
     def of(section: str, otherwise: str) -> str:
-        said = server.ini.pairs(section).get("consistency", otherwise).lower()
-        return said if said in _MEANINGS else STRONG if cluster.is_strong else AVAILABLE
+        value = server.ini.pairs(section).get("consistency", otherwise).lower()
+        return value if value in _MEANINGS else STRONG if cluster.is_strong else AVAILABLE
 
     chosen = of("app:proxy-server", "")
     return chosen, {policy.name: of(f"{_POLICY_SECTION}{policy.index}", chosen) for policy in cluster.policies}
 
 
-def _unaware(servers: Sequence[ServerFile]) -> list[Address]:
+def _unsupporting_servers(servers: Sequence[ServerFile]) -> list[Address]:
     rings = [ring for by_name in load_rings(servers).values() for ring in by_name.values()]
     in_rings = {(device.ip, device.port) for ring in rings for device in ring.devices if device is not None}
     others = sorted(in_rings - {server.address for server in servers})
     if not others:
         return []
-    # Here, because it brings the whole conversation of agents along.
+    # Imported here, because it loads the agents' TLS channel.
     from objstore.cluster.foreign_nodes import ask_server
 
     found: list[Address] = []
 
     def visit(group: Sequence[Address]) -> None:
         for address in group:
-            answer = ask_server(address, "OPTIONS /", ASK_S)
-            if answer is not None and answer.headers.get(CONSISTENCY) != STRONG:
+            response = ask_server(address, "OPTIONS /", ASK_S)
+            if response is not None and response.headers.get(CONSISTENCY) != STRONG:
                 found.append(address)
 
     within({str(start): partial(visit, others[start::_AT_ONCE]) for start in range(len(others[:_AT_ONCE]))}, ASK_S)

@@ -1,4 +1,4 @@
-"""DIR/etc/console.conf: made by `objstore up` where there is a proxy and no such file yet, and then left alone."""
+"""Creation of DIR/etc/console.conf. `objstore up` writes it if the directory has a proxy, and never overwrites it."""
 
 from __future__ import annotations
 
@@ -12,13 +12,15 @@ from objstore.runtime.fs import Fs
 from objstore.runtime.listen import is_free
 
 _ABOVE_PROXY = 10
-"""8090 beside a proxy on 8080."""
+"""Offset from the proxy's port. A proxy on port 8080 gets a console on 8090."""
 _PORT_LAST = 65_535
 
 
 def make(directory: ClusterDirectory, fs: Fs) -> None:
-    """Have the console listen where the proxy does, on the first free port above it, with the same certificate. Raises
-    ConfigError, MembersError, and OSError when the file cannot be written."""
+    """Writes a file for a console with the proxy's address and certificate, on a free port above the proxy's.
+
+    Raises ConfigError or MembersError, and OSError if the file cannot be written.
+    """
     if directory.console_conf.exists() or not directory.has_proxy:
         return
     servers = glance(directory)
@@ -32,7 +34,7 @@ def make(directory: ClusterDirectory, fs: Fs) -> None:
 
 
 def _ports(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> set[int]:
-    """Those of whatever `objstore up` starts here; most of it does not listen yet when the file is made."""
+    """Returns the ports of everything that `objstore up` starts here, most of which is not listening yet."""
     ports = {server.address[1] for server in servers}
     found = members.read(directory.etc)
     ports |= {node.agent_port for node in found.nodes} if found else set()

@@ -1,8 +1,7 @@
-"""From which origins the pages of a cluster's browser console come, and how its proxy lets them in.
+"""The origins of the browser console, and the CORS settings with which the proxy accepts them.
 
-The page asks the proxy for objects, from an origin of its own: the proxy has to allow that (CORS). Where one supervisor
-runs both, nobody has to say so in the proxy's file: what is said here counts besides what stands there. Nothing is
-written.
+The console's pages request objects from the proxy across origins. When one supervisor runs both servers, it adds these
+settings to the proxy's configuration in memory, so the operator need not. No file is changed.
 """
 
 from __future__ import annotations
@@ -32,15 +31,18 @@ READ_BY_PAGES = (
     "content-encoding",
     "x-robots-tag",
 )
-"""Headers by which a page knows how large a container is with its versions, where to put the segments of large objects,
-whether they may be deleted, who may read and write a container, and what a change of an object has to leave."""
+"""Response headers that the pages need to read. They give a container's size including its versions, its ACLs, the
+policy for the segments of large objects, whether segments may be deleted, and the headers that a POST to an object must
+preserve."""
 _EVERYWHERE = ("", "0.0.0.0", "::")
 _LOOPBACK = ("127.0.0.1", "::1")
 
 
 def of(address: Address, *, has_tls: bool) -> list[str]:
-    """As browsers write them. address: where the console listens; on all addresses of a machine they are many, and its
-    name is one of them."""
+    """Returns the origins of a console that listens on `address`, in the form that browsers send.
+
+    A wildcard address yields one origin for each local address and one for the host name.
+    """
     ip, port = address
     hosts = [*sorted(local_addresses()), socket.gethostname().lower()] if ip in _EVERYWHERE else [ip]
     if not set(hosts).isdisjoint(_LOOPBACK):
@@ -50,7 +52,7 @@ def of(address: Address, *, has_tls: bool) -> list[str]:
 
 
 def admitted(ini: IniFile, origins: Sequence[str]) -> IniFile:
-    """A proxy's file as if it let in these origins, too."""
+    """Returns a copy of a proxy's configuration that also allows these origins."""
     section = section_of(ini, pipeline(ini)[-1], is_app=True)
     if section is None:
         return ini
@@ -59,9 +61,9 @@ def admitted(ini: IniFile, origins: Sequence[str]) -> IniFile:
 
 
 def _with_names(ini: IniFile, section: str, key: str, added: Sequence[str]) -> IniFile:
-    """The file as if a setting's list of names had these at its end."""
+    """Returns a copy of the configuration with names appended to a list setting."""
     own = ini.entries(section).get(key)
-    # What stands in [DEFAULT] wins, unless the section says `set`.
+    # The value in [DEFAULT] takes precedence, unless the section uses `set`.
     is_default = key in ini.defaults and not (own is not None and own.is_set)
     found = ini.defaults[key] if is_default else own or Entry(key, "", ini.path, 0)
     known = names.parse(found.value)

@@ -1,4 +1,7 @@
-"""What a change does to the devices of one ring, before any partition moves; and which changes make no sense. Pure."""
+"""The effect of a change on the devices of one ring, before any partition moves, and the rules that refuse a change.
+
+This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from objstore.ring.new_device import NewDevice, normal_host
 
 
 class ChangeRefused(Exception):
-    """A change that must not be done; each reason is a sentence with what to do instead."""
+    """A change must not be applied. Each reason is a message that says what to do instead."""
 
     def __init__(self, *reasons: str) -> None:
         super().__init__("; ".join(reasons))
@@ -30,17 +33,17 @@ class ChangeRefused(Exception):
 
 
 def kind_of(ring: str) -> str:
-    """account, container or object: whose servers' ports the devices of a ring have."""
+    """Returns the kind of server that a ring refers to: account, container or object."""
     return ring.partition("-")[0]
 
 
 def is_concerned(ring: str, builder: RingBuilder, change: Change) -> bool:
-    """Whether a change is about this ring: a drive need not be in all of them."""
+    """Returns whether a change affects this ring. A drive need not be in every ring."""
     return isinstance(change, AddDrives | Continue) or bool(concerned(ring, builder, change))
 
 
 def unknown(change: Change, builders: Mapping[str, RingBuilder]) -> str:
-    """The sentence for a change that concerns no ring. builders: by ring name."""
+    """Returns the refusal for a change that affects no ring. `builders` is keyed by ring name."""
     if isinstance(change, AddDrives | Continue):
         return "there are no builders here: this node does not hold the rings"
     node = change.node
@@ -52,7 +55,7 @@ def unknown(change: Change, builders: Mapping[str, RingBuilder]) -> str:
 
 
 def concerned(ring: str, builder: RingBuilder, change: Change) -> list[Device]:
-    """The devices of this ring that a change is about; those that are to be added are not among them."""
+    """Returns the existing devices of this ring that a change affects."""
     match change:
         case DrainDrive(node, drive) | RemoveDrive(node, drive) | ReplaceDrive(node, drive):
             return [device for device in devices_of(ring, builder, node) if device.device == drive]
@@ -63,7 +66,7 @@ def concerned(ring: str, builder: RingBuilder, change: Change) -> list[Device]:
 
 
 def devices_of(ring: str, builder: RingBuilder, node: NodeAddress) -> list[Device]:
-    """Of a node, those that are not on their way out."""
+    """Returns a node's devices, except those that are marked for removal."""
     address = normal_host(node.ip), node.port(kind_of(ring))
     return [
         device
@@ -73,8 +76,10 @@ def devices_of(ring: str, builder: RingBuilder, node: NodeAddress) -> list[Devic
 
 
 def make(builder: RingBuilder, ring: str, change: Change, now_s: int) -> list[str]:
-    """Do it, without moving a partition; notes for the operator. Raises ChangeRefused, BuilderError; the builder is
-    then of no use."""
+    """Applies a change to a builder's devices without moving any partition, and returns notes for the operator.
+
+    Raises ChangeRefused or BuilderError, after which the builder must be discarded.
+    """
     drives, hosts = _domains(builder)
     found = concerned(ring, builder, change)
     match change:
@@ -194,11 +199,11 @@ def _refuse_not_empty(
 
 
 def _refuse_last_copies(builder: RingBuilder, ring: str, found: Iterable[Device], instead: str) -> None:
-    """Partitions that have no replica but on these devices."""
-    going = {device.id for device in found}
+    """Raises ChangeRefused if these devices hold all replicas of any partition."""
+    leaving = {device.id for device in found}
     rows = builder.rows or []
     last = sum(
-        all(row[partition] in going for row in rows if partition < len(row))
+        all(row[partition] in leaving for row in rows if partition < len(row))
         for partition in range(builder.partition_count if rows else 0)
     )
     if last:
@@ -206,6 +211,6 @@ def _refuse_last_copies(builder: RingBuilder, ring: str, found: Iterable[Device]
 
 
 def _domains(builder: RingBuilder) -> tuple[int, int]:
-    """How many drives, and how many hosts, have a weight."""
+    """Returns the number of drives and the number of hosts that have a positive weight."""
     weighted = [device for device in builder.live_devices() if device.weight > 0]
     return len(weighted), len({device.machine for device in weighted})

@@ -1,19 +1,19 @@
-"""What stands where in the directory of a cluster that `objstore up DIR` runs.
+"""The layout of a cluster directory, which `objstore up DIR` runs.
 
-    DIR/etc/swift.conf                    hash secrets, storage policies (0600)
+    DIR/etc/swift.conf                    hash secrets and storage policies (0600)
     DIR/etc/proxy-server.conf             the proxy, its users and token keys (0600)
-    DIR/etc/console.conf                  the browser console, where there is a proxy
+    DIR/etc/console.conf                  the browser console, if there is a proxy
     DIR/etc/<node>/{account,container,object}-server.conf
-    DIR/etc/cluster.json, agent.*, …      of a node among others: see cluster/node_layout.py
-    DIR/etc/*.ring.gz, *.builder          rings, and what objstore-ring-builder edits them with
-    DIR/nodes/<node>/<device>/            the data, as doc/formats/names.md says (or drives lie elsewhere)
-    DIR/log/<role>-<node>.log             rotated by size
-    DIR/log/changes.log                   who changed what (admin/journal.py)
-    DIR/cache/<node>/*.recon              what daemons say of their passes
-    DIR/cache/requests.day                what clients asked of the proxy in the last 24 hours
-    DIR/run/                              control socket and lock of the supervisor (0700)
+    DIR/etc/cluster.json, agent.*, …      files of a multi-node cluster (cluster/setup/node_layout.py)
+    DIR/etc/*.ring.gz, *.builder          the rings and their builders
+    DIR/nodes/<node>/<device>/            the data (doc/formats/names.md), unless the drives are elsewhere
+    DIR/log/<role>-<node>.log             logs, rotated by size
+    DIR/log/changes.log                   the journal of administrative changes (admin/journal.py)
+    DIR/cache/<node>/*.recon              the daemons' reports of their passes
+    DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
+    DIR/run/                              the supervisor's control socket and lock (0700)
 
-A cluster is there when DIR/etc is: init lays everything out beside it and renames it into place last.
+A cluster exists if DIR/etc exists. Init writes everything to a draft directory and renames it to DIR/etc last.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ MEMBERS_FILE = "cluster.json"
 
 @dataclass(frozen=True, slots=True)
 class ClusterDirectory:
-    """Paths below one DIR. Nothing is opened or made here."""
+    """The paths in one cluster directory. This class neither opens nor creates files."""
 
     root: Path
 
@@ -49,12 +49,12 @@ class ClusterDirectory:
         return self.root / "run"
 
     def cache(self, node: str) -> Path:
-        """The recon cache of a node."""
+        """Returns the directory of a node's recon cache."""
         return self.root / "cache" / node
 
     @property
     def request_history(self) -> Path:
-        """The last 24 hours of the proxy here (http/request_history.py)."""
+        """The file with the local proxy's request statistics for the last 24 hours (http/request_history.py)."""
         return self.root / "cache" / "requests.day"
 
     @property
@@ -67,7 +67,7 @@ class ClusterDirectory:
 
     @property
     def proxy_conf(self) -> Path:
-        """Its ini file, or the conf.d directory that stands beside or instead of it."""
+        """The proxy's ini file, or its conf.d directory if that exists."""
         return _file_or_directory(self.etc / "proxy-server.conf")
 
     @property
@@ -76,20 +76,20 @@ class ClusterDirectory:
 
     @property
     def has_proxy(self) -> bool:
-        """A node among others may leave that to them; anywhere else a proxy's file that is missing is a mistake."""
+        """Whether the directory should run a proxy. Only a node of a multi-node cluster may lack the proxy's file."""
         return self.proxy_conf.exists() or not self.members_file.exists()
 
     @property
     def members_file(self) -> Path:
-        """There when the directory is one node among others (cluster/members.py)."""
+        """The members file, which exists only on a node of a multi-node cluster (cluster/state/members.py)."""
         return self.etc / MEMBERS_FILE
 
     def server_conf(self, node: str, kind: str) -> Path:
-        """The ini file (or conf.d directory) of a node's object, container or account server."""
+        """Returns the ini file, or conf.d directory, of a node's object, container or account server."""
         return _file_or_directory(self.etc / node / f"{kind}-server.conf")
 
     def node_names(self) -> list[str]:
-        """The nodes: directories of etc that hold a server's configuration; n2 comes before n10."""
+        """Returns the subdirectories of etc that contain a server's configuration, in natural order (n2 before n10)."""
         found = {path.parent.name for path in self.etc.glob("*/*-server.conf*")}
         return sorted(found, key=lambda name: (len(name), name))
 

@@ -1,6 +1,6 @@
-"""What can be said of one device by looking: whether it can be used, how full it is, what waits or lies in quarantine.
+"""Inspection of one drive: whether it is usable, how full it is, and its async pendings and quarantined items.
 
-Only reads, and counts at most so much. Every call may stall as long as the disk does.
+The functions only read, and the count of async pendings is bounded. Any call blocks for as long as the drive stalls.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.storage.quarantine import quarantined
 
 PENDING_COUNTED = 20_000
-"""Of a device; beyond it the count is said as "at least"."""
+"""Maximum number of async pendings counted on a drive. A larger number is reported as "at least" this many."""
 
 
 def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
-    """path: of the device's directory. Raises nothing: a fault is a fact."""
+    """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
     if not path.is_dir():
         return DiskFact(node, path.name, f"gone: there is no {os.path.normpath(path)}")
     if mount_check and not os.path.ismount(path):
@@ -26,7 +26,7 @@ def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
     try:
         status = os.statvfs(path)
         pending, is_bound_reached, oldest_s = pendings(path)
-        set_aside, partitions = sum(quarantined(path).values()), _partitions(path)
+        quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
     except OSError as error:
         return DiskFact(node, path.name, f"cannot be read ({error.strerror})")
     return DiskFact(
@@ -35,7 +35,7 @@ def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
         size=status.f_blocks * status.f_frsize,
         avail=status.f_bavail * status.f_frsize,
         partitions=partitions,
-        quarantined=set_aside,
+        quarantined=quarantined_count,
         pending=pending,
         is_bound_reached=is_bound_reached,
         pending_oldest_s=oldest_s,
@@ -43,8 +43,10 @@ def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
 
 
 def pendings(device: Path, bound: int = PENDING_COUNTED) -> tuple[int, bool, float | None]:
-    """(rows in async_pending of a device, whether the bound was reached, when the oldest was written). Raises
-    OSError of a disk that cannot be read."""
+    """Returns the number of async pendings on a drive, whether the bound was reached, and the time of the oldest.
+
+    Raises OSError if the drive cannot be read.
+    """
     count, oldest = 0, None
     for name in _pending_names(device):
         if count >= bound:
@@ -64,12 +66,12 @@ def _pending_names(device: Path) -> Iterator[str]:
             for suffix in os.listdir(device / top):
                 try:
                     yield from os.listdir(device / top / suffix)
-                except (FileNotFoundError, NotADirectoryError):  # The updater removes what it has emptied.
+                except (FileNotFoundError, NotADirectoryError):  # The updater removes directories that it has emptied.
                     continue
 
 
 def _partitions(device: Path) -> int:
-    """Directories of partitions, of accounts, containers and objects of every policy."""
+    """Counts the partition directories of accounts, containers and the objects of every policy."""
     return sum(
         name.isdecimal()
         for top in os.listdir(device)

@@ -1,7 +1,8 @@
-"""The holder's rounds: every few seconds each node is asked how it is, and brought what it lacks.
+"""The ring coordinator's rounds, in which it polls every node and pushes the members, rings or key that the node lacks.
 
-A round follows every change at once. A node that is down costs its own answer only, and has everything with the first
-round after it is back. What a node got by hand is reported, not replaced.
+A round runs every few seconds, and immediately after each change. A node that is down does not affect the others, and
+catches up in the first round after it returns. Ring files that were copied to a node by hand are reported, but not
+replaced.
 """
 
 from __future__ import annotations
@@ -28,14 +29,18 @@ from objstore.core.errors import DomainError
 from objstore.runtime.listen import Address
 
 ROUND_EVERY_S = 8.0
-"""A change by hand on any node is known to the holder after this and a little, to everybody one round later."""
+"""Interval between rounds. The coordinator sees a manual change on any node after about this long, and the other nodes
+see it one round later."""
 _log = logging.getLogger("objstore.agent")
 
 
 @dataclass(frozen=True, slots=True)
 class _NodeReply:
-    """What a round brought of one node. at_s: by the monotonic clock, when it answered last. is_silent: not in this
-    round."""
+    """The result of a round for one node.
+
+    at_s: The monotonic time of the node's last response.
+    is_silent: True if the node did not respond in this round.
+    """
 
     at_s: float | None = None
     state: NodeState | None = None
@@ -44,8 +49,8 @@ class _NodeReply:
 
 
 @dataclass
-class _Sent:
-    """What a round has for everybody: each body is made once, the rings' only when somebody lacks them."""
+class _RoundData:
+    """The data that a round sends to all nodes. Each body is encoded once, and the rings only if a node needs them."""
 
     facts: ClusterFacts
     members: Members
@@ -68,7 +73,7 @@ class _Sent:
 
 
 class Distribution:
-    """Of one agent; it works while that is the holder. One round at a time."""
+    """The rounds of one agent. They run one at a time, and only while the agent is the coordinator."""
 
     def __init__(
         self,
@@ -84,13 +89,18 @@ class Distribution:
         voteless: Callable[[], int] = lambda: 0,
         unavailable: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
-        """settled: at which version of the rings this node is (settled.py). steps: what the next one waits for.
-        key: of the cluster, as every node should have it; None brings nobody any. voteless: partitions that this node
-        has no vote for. unavailable: its drives that are missing or not mounted."""
+        """Stores the dependencies.
+
+        settled: Returns the ring version at which this node has converged (cluster/health/convergence.py).
+        steps: Describes what the next step of a change is waiting for.
+        key: Returns the cluster key that every node should have. If it is None, no key is distributed.
+        voteless: Returns the number of partitions for which this node is not in sync.
+        unavailable: Returns the names of this node's drives that cannot be used.
+        """
         self._membership = membership
-        self._holder = holder
-        self._settled = settled
-        self._voteless = voteless
+        self._coordinator = holder
+        self._converged = settled
+        self._stale_partitions = voteless
         self._unavailable = unavailable
         self._installed = installed
         self._calls = calls
@@ -105,20 +115,23 @@ class Distribution:
         self._foreign: tuple[str, ...] = ()
 
     def round(self, *, is_forced: bool = False) -> ClusterFacts:
-        """Ask every node, bring each what it lacks; what is known afterwards. is_forced: rings that came by hand are
-        replaced too. Raises OSError or DomainError of the holder's own files."""
+        """Polls every node, pushes what it lacks, and returns the resulting view of the cluster.
+
+        With `is_forced`, rings that were copied by hand are replaced too. Raises OSError or DomainError for errors in
+        the coordinator's own files.
+        """
         with self._one_at_a_time:
             self._read_own()
             key = None if self._key is None else self._key()
-            sent = _Sent(self.facts(), self._membership.members, self._own, is_forced, key)
+            sent = _RoundData(self.facts(), self._membership.members, self._own, is_forced, key)
             others = [node for node in sent.members.nodes if node.id != self._membership.node_id]
-            came: dict[str, _NodeReply] = {}
+            replies: dict[str, _NodeReply] = {}
             groups = [others[start::AT_ONCE] for start in range(min(AT_ONCE, len(others)))]
-            visits = {group[0].id: self._visits(group, sent, came) for group in groups}
+            visits = {group[0].id: self._visits(group, sent, replies) for group in groups}
             self._at_once(visits, 3 * self._calls.round_s + PUSH_S)
             self._replies = {node.id: self._replies.get(node.id, _NodeReply()) for node in others}
             for node in others:
-                reply = came.get(node.id) or _NodeReply(problem=f"{node.name} does not answer in time")
+                reply = replies.get(node.id) or _NodeReply(problem=f"{node.name} does not answer in time")
                 before = self._replies[node.id]
                 if reply.problem and reply.problem != before.problem:
                     _log.warning("node=%s problem=%s", node.name, reply.problem)
@@ -129,37 +142,38 @@ class Distribution:
             return self.facts()
 
     def problems(self) -> dict[str, str]:
-        """Node id → why it has not what it should have, as of the last round."""
+        """Returns, by node id, why the node was not up to date after the last round, or "" if it was."""
         return {node_id: reply.problem for node_id, reply in self._replies.items()}
 
     def silent(self) -> list[str]:
-        """Why nodes have not answered in the last round, one sentence each."""
+        """Returns one message for each node that did not respond in the last round."""
         return [reply.problem for reply in self._replies.values() if reply.is_silent]
 
     def key_stamps(self) -> dict[str, KeyStamp]:
-        """Node id → which of the cluster's keys it said last that it has; who never answered is missing."""
+        """Returns the key version that each node last reported, by node id. Nodes that never responded are omitted."""
         return {node_id: reply.state.key for node_id, reply in self._replies.items() if reply.state is not None}
 
     def facts(self) -> ClusterFacts:
-        """As of the last round; the holder's own files as they are now."""
+        """Returns the view of the cluster as of the last round, with the current state of the coordinator's own
+        files."""
         members = self._membership.members
         version, digests = 0, {}
         if self._own is not None:
             version, digests = self._own.version, {name: digest for name, (digest, _) in self._own.files.items()}
-        nodes = tuple(map(self._fact, members.nodes))
+        nodes = tuple(map(self._observed, members.nodes))
         return ClusterFacts(members.holding.name, version, digests, nodes, self._foreign, steps=self._steps)
 
     def _read_own(self) -> None:
         self._membership.require_holder()
         try:
-            self._own, self._foreign = self._holder.rings(), ()
+            self._own, self._foreign = self._coordinator.rings(), ()
         except ForeignRing as error:
-            # Whose they are is not known: nothing is sent until a person has decided.
+            # The origin of the rings is unknown, so no rings are sent until an operator has resolved it.
             self._own, self._foreign = None, error.reasons
 
-    def _fact(self, node: Member) -> NodeFact:
+    def _observed(self, node: Member) -> NodeFact:
         if node.id == self._membership.node_id:
-            of_drives = self._settled(), self._voteless(), self._unavailable()
+            of_drives = self._converged(), self._stale_partitions(), self._unavailable()
             return NodeFact(node.name, node.ip, 0.0, self._installed.state(), "", *of_drives)
         reply = self._replies.get(node.id, _NodeReply())
         state = reply.state or NodeState((0, 0), "", RingState(0, {}))
@@ -168,29 +182,30 @@ class Distribution:
             node.name, node.ip, age_s, state.rings, reply.problem, state.settled, state.voteless, state.unavailable
         )
 
-    def _visits(self, group: Sequence[Member], sent: _Sent, came: dict[str, _NodeReply]) -> Callable[[], None]:
-        """For a thread of its own: one node after the other, what they say goes into `came`; raises nothing."""
+    def _visits(self, group: Sequence[Member], sent: _RoundData, replies: dict[str, _NodeReply]) -> Callable[[], None]:
+        """Returns a function for one thread, which contacts a group of nodes in sequence and stores their replies in
+        `replies`. The function raises nothing."""
 
         def visit() -> None:
             for node in group:
-                came[node.id] = self._visit(node, sent)
+                replies[node.id] = self._visit(node, sent)
 
         return visit
 
-    def _visit(self, node: Member, sent: _Sent) -> _NodeReply:
+    def _visit(self, node: Member, sent: _RoundData) -> _NodeReply:
         try:
-            return self._bring(node, sent)
+            return self._synchronize(node, sent)
         except (DomainError, OSError) as error:
             return _NodeReply(problem=f"{node.name}: {error}")
-        except Exception as error:  # The boundary of one node: the round goes on with the others.
+        except Exception as error:  # One node's failure must not end the round for the others.
             return _NodeReply(problem=f"{node.name}: unexpected {type(error).__name__}")
 
-    def _bring(self, node: Member, sent: _Sent) -> _NodeReply:
+    def _synchronize(self, node: Member, sent: _RoundData) -> _NodeReply:
         peer, members = peer_of(node), sent.members
         state = self._calls.round(peer, sent.facts_body)
         if state.members > members.stamp or (state.members[0] == members.term and state.holder != members.holder):
-            return self._outdated(node, state)
-        if sent.own is None:  # Whose rings the holder has is not known: others' are none of its business.
+            return self._step_down(node, state)
+        if sent.own is None:  # The coordinator has foreign rings, so it does not compare them with the node's.
             push = Push(state.members < members.stamp, False)
         else:
             rings = RingState(sent.facts.version, sent.facts.digests)
@@ -210,8 +225,8 @@ class Distribution:
             problem = f"{node.name}: {error}"
         return _NodeReply(self._monotonic(), state, problem)
 
-    def _outdated(self, node: Member, state: NodeState) -> _NodeReply:
-        """A node knows better: another holder has taken over. This one steps down, or says that it cannot."""
+    def _step_down(self, node: Member, state: NodeState) -> _NodeReply:
+        """Handles a node that reports another coordinator. This coordinator steps down, or reports why it cannot."""
         try:
             self._membership.adopt(self._calls.members(peer_of(node)))
         except (DomainError, ChannelError) as error:

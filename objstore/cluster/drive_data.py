@@ -1,4 +1,4 @@
-"""Samples the data on a drive to find out whether it was written with a cluster's hash secrets."""
+"""Sampling of the data on a drive, to determine whether it was written with a cluster's hash secrets."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from objstore.runtime.fs import Fs
 from objstore.storage import metadata
 
 _FILES_CHECKED = 3
-"""For each kind of data. More than one, so that a stray file does not decide."""
+"""Number of files sampled for each kind of data. It is more than one, so that a stray file does not decide."""
 _DATABASES = ("accounts/*/*/*/*.db", "containers/*/*/*/*.db")
 _OBJECTS = ("objects/*/*/*/*.data", "objects-*/*/*/*/*.data")
 
 
 def sampled(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool]]:
-    """(file, whether its stored name hashes to its path). A file that cannot be read proves nothing and is skipped."""
+    """Yields each sampled file and whether its stored name hashes to its path. Unreadable files are skipped."""
     for pattern in (*_DATABASES, *_OBJECTS):
         for file in islice(drive.glob(pattern), _FILES_CHECKED):
             try:
@@ -31,7 +31,8 @@ def sampled(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool]]:
 
 
 def foreign_file(drive: Path, secrets: HashSecrets) -> Path | None:
-    """A file of another cluster, if the sample has no file of this one: a few stray files do not condemn a drive."""
+    """Returns a file of another cluster, but only if the sample has no file of this one, so that a few stray files do
+    not disqualify a drive."""
     first = None
     for file, is_ours in sampled(drive, secrets):
         if is_ours:

@@ -1,7 +1,8 @@
-"""The drives an operator names for a node: directories, best mount points, that lie side by side.
+"""Validation of the drives that an operator gives for a node: sibling directories, preferably mount points.
 
-The servers' setting `devices` is the directory they lie in, and a drive's name there is its device name: so rsync's
-modules reach them without links, which rsync refuses to follow. Everything is looked at before anything is changed.
+Their common parent becomes the servers' `devices` setting, and each directory's name becomes its device name. The rsync
+modules therefore reach the drives without symbolic links, which rsync refuses to follow. All checks run before the
+cluster is changed.
 """
 
 from __future__ import annotations
@@ -25,12 +26,16 @@ _DRIVES_MAX = 1000
 
 
 class DriveError(DomainError):
-    """A drive cannot be used: which, why, and what to do. Nothing was changed."""
+    """A drive cannot be used. The message names the drive, the cause and the next step. Nothing was changed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Drives:
-    """root: the directory they lie in. is_mounted: each is a mount point, and is to be refused when it is not."""
+    """The drives of one node.
+
+    root: Their parent directory.
+    is_mounted: True if each drive is a mount point, in which case the servers must refuse it while it is unmounted.
+    """
 
     root: Path
     names: tuple[str, ...]
@@ -42,10 +47,10 @@ class Drives:
 
 
 def found(paths: Sequence[Path], fs: Fs) -> Drives:
-    """Directories are made when they are not there. Raises DriveError."""
+    """Validates the paths of a node's drives, and creates the directories that are missing. Raises DriveError."""
     if not 0 < len(paths) <= _DRIVES_MAX:
         raise DriveError(f"{len(paths)} drives: expected 1 to {_DRIVES_MAX}")
-    # Not resolved in their last part: the name an operator gives is the device's.
+    # Do not resolve the last component, because the name that the operator gave is the device name.
     absolute = [Path(os.path.abspath(path.expanduser())) for path in paths]
     roots = sorted({str(path.parent.resolve()) for path in absolute})
     if len(roots) > 1:
@@ -54,7 +59,7 @@ def found(paths: Sequence[Path], fs: Fs) -> Drives:
             "/srv/node/d2; mount them there"
         )
     root = Path(roots[0])
-    # It becomes a setting of ini files, where a percent sign begins a reference.
+    # The path becomes a setting in ini files, where a percent sign begins a reference.
     if not roots[0].isprintable() or "%" in roots[0] or roots[0] != roots[0].strip():
         raise DriveError(f"{roots[0]!r}: expected a path without % and control characters")
     names = tuple(path.name for path in absolute)
@@ -70,7 +75,7 @@ def found(paths: Sequence[Path], fs: Fs) -> Drives:
 
 
 def check_data(drives: Drives, secrets: HashSecrets) -> None:
-    """No drive has a label or data of another cluster. Raises DriveError, OSError."""
+    """Raises DriveError if a drive has a label or data of another cluster, and OSError if it cannot be read."""
     for path in drives.paths:
         foreign = next((file for file, is_ours in sampled(path, secrets) if not is_ours), None)
         if foreign is not None:
@@ -87,7 +92,7 @@ def check_data(drives: Drives, secrets: HashSecrets) -> None:
 
 
 def check_unused(path: Path, is_in_use: Callable[[Label], bool]) -> None:
-    """A drive that is about to be added is not in use at another place of this cluster. Raises DriveError, OSError."""
+    """Raises DriveError if this cluster uses a new drive at another place, and OSError if the drive cannot be read."""
     label = next(filter(is_in_use, read_labels(path).values()), None)
     if label is not None:
         raise DriveError(

@@ -1,7 +1,7 @@
-"""`objstore init DIR --zone Z --drives …`: the first node of a cluster that others will join.
+"""Creation of the first node of a multi-node cluster, for `objstore init DIR --zone Z --drives …`.
 
-It holds the ring builders until another node takes them over (agent.py). As in init.py, everything is made in a draft
-that becomes DIR/etc in one step.
+The first node is the ring coordinator until another node takes over (cluster/agent/succession.py). As in
+cluster/setup/init.py, all files are written to a draft directory that is then renamed to DIR/etc.
 """
 
 from __future__ import annotations
@@ -43,8 +43,12 @@ _CLUSTER_ID_BYTES = 16
 
 @dataclass(frozen=True, slots=True)
 class FirstNode:
-    """ip: what other nodes reach it by. rsync_port: of every node of the cluster; 0: the first after its storage
-    servers that is free. weight: of each drive; None: by its size."""
+    """The options for the first node.
+
+    ip: The address at which other nodes reach it.
+    rsync_port: The rsync port of every node in the cluster. 0 selects the first free port after the storage servers.
+    weight: The weight of each drive. None weights the drives by size.
+    """
 
     zone: str
     drives: Drives
@@ -55,8 +59,10 @@ class FirstNode:
 
 
 def initialise(directory: ClusterDirectory, plan: InitPlan, node: FirstNode, fs: Fs) -> tuple[Admin, Token]:
-    """Make a cluster of one node; (its first user, a token for the second node). plan.nodes is not looked at. Raises
-    InitError, DriveError, MembersError; then nothing is there."""
+    """Creates a cluster of one node, and returns its first user and a join token for the second node.
+
+    `plan.nodes` is ignored. Raises InitError, DriveError or MembersError, in which case no cluster has been created.
+    """
     assert not directory.exists, "never overwrite a cluster"
     check_directory(directory.root, fs)
     members.checked_zone(node.zone)
@@ -94,7 +100,7 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, node: FirstNode, fs:
 
 
 def new_id() -> str:
-    """Of a node."""
+    """Returns a random node id."""
     return secrets.token_hex(_NODE_ID_BYTES)
 
 

@@ -1,8 +1,8 @@
-"""Foreign nodes: storage servers in the rings that belong to no member of the cluster, but to Swift, say.
+"""Foreign nodes: storage servers in the rings that belong to no member of the cluster, such as Swift's servers.
 
-They may tell one thing, as servers of Swift do too: the MD5 of their ring files, by GET /recon/ringmd5. One that has
-others than the rings here works by them, and brings nothing to the new places of partitions: a further step has to wait
-for whoever copies rings there. One that does not answer that, says nothing (steps.py has the rule for those).
+The only state that they report is the MD5 of their ring files, through GET /recon/ringmd5. A server with different
+rings does not replicate to the new locations of partitions, so the next step must wait until an operator has copied the
+rings there. cluster/rebalance/steps.py has the rule for servers that do not report their rings.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from objstore.runtime.listen import Address, shown
 
 ASK_S = 3.0
 ALL_S = 15.0
-"""For all together: with more than AT_ONCE some are asked one after the other."""
+"""Timeout for querying all servers. If there are more than AT_ONCE, some are queried in sequence."""
 AGAIN_S = 60.0
-_ANSWER_MAX = 1 << 18
+_RESPONSE_BYTES_MAX = 1 << 18
 Digests = Mapping[str, str]
-"""Ring file, without its directory → MD5 in hex."""
+"""The hexadecimal MD5 of each ring file, by base name."""
 
 
 class ForeignNodes:
-    """etc: with the rings. Raises OSError, RingFileError of those."""
+    """The foreign nodes in the rings in `etc`. The methods raise OSError or RingFileError if a ring cannot be read."""
 
     def __init__(
         self,
@@ -44,7 +44,8 @@ class ForeignNodes:
         monotonic: Callable[[], float] = time.monotonic,
         ask: Callable[[Address], Digests | None] | None = None,
     ) -> None:
-        """ask: what a server says of its rings, None when it does not say; raises nothing."""
+        """Stores the dependencies. `ask` returns a server's ring digests, or None if it reports none, and must not
+        raise."""
         self._etc = etc
         self._at_once = at_once
         self._monotonic = monotonic
@@ -53,19 +54,19 @@ class ForeignNodes:
         self._behind: tuple[int, float, list[Address]] = (-1, 0.0, [])
 
     def among(self, known: AbstractSet[Address], version: int) -> list[Address]:
-        """Servers in the rings of that version that are none of the known ones."""
+        """Returns the servers in the rings of this version that are not in `known`."""
         return sorted(self._rings_of(known, version))
 
     def behind(self, known: AbstractSet[Address], version: int) -> list[Address]:
-        """Those of them that say that they have other rings. Asked again once in a while."""
-        asked_version, asked_s, found = self._behind
-        if asked_version != version or self._monotonic() - asked_s >= AGAIN_S:
-            found = self._asked(self._rings_of(known, version))
+        """Returns the foreign servers that report different rings. The result is cached for RECHECK_INTERVAL_S."""
+        checked_version, checked_s, found = self._behind
+        if checked_version != version or self._monotonic() - checked_s >= AGAIN_S:
+            found = self._query_all(self._rings_of(known, version))
             self._behind = version, self._monotonic(), found
         return found
 
     def _rings_of(self, known: AbstractSet[Address], version: int) -> Mapping[Address, Digests]:
-        """Which rings each should have."""
+        """Returns the ring digests that each foreign server should have."""
         if self._found[0] != version:
             found: dict[Address, dict[str, str]] = {}
             for path in self._etc.glob(f"*{RING_SUFFIX}"):
@@ -76,44 +77,46 @@ class ForeignNodes:
             self._found = version, found
         return self._found[1]
 
-    def _asked(self, wanted: Mapping[Address, Digests]) -> list[Address]:
-        addresses = sorted(wanted)
-        said: dict[Address, Digests | None] = {}
+    def _query_all(self, expected: Mapping[Address, Digests]) -> list[Address]:
+        addresses = sorted(expected)
+        reported: dict[Address, Digests | None] = {}
 
         def visit(group: Sequence[Address]) -> None:
             for address in group:
-                said[address] = self._ask(address)
+                reported[address] = self._ask(address)
 
         groups = [addresses[start::AT_ONCE] for start in range(min(AT_ONCE, len(addresses)))]
         self._at_once({shown(group[0]): partial(visit, group) for group in groups}, ALL_S)
-        return [address for address in addresses if _has_others(said.get(address), wanted[address])]
+        return [address for address in addresses if _has_other_rings(reported.get(address), expected[address])]
 
 
-def _has_others(said: Digests | None, wanted: Digests) -> bool:
-    return said is not None and any(said.get(name) != digest for name, digest in wanted.items())
+def _has_other_rings(reported: Digests | None, expected: Digests) -> bool:
+    return reported is not None and any(reported.get(name) != digest for name, digest in expected.items())
 
 
 def ring_digests(address: Address, timeout_s: float = ASK_S) -> Digests | None:
-    """What a storage server says of its rings; None when it does not say. Blocks for timeout_s at most."""
-    answer = ask_server(address, "GET /recon/ringmd5", timeout_s)
-    return None if answer is None else parsed(answer.body)
+    """Returns a storage server's ring digests, or None if it does not report them. Blocks for `timeout_s` at most."""
+    response = ask_server(address, "GET /recon/ringmd5", timeout_s)
+    return None if response is None else parsed(response.body)
 
 
 def ask_server(address: Address, request: str, timeout_s: float) -> Answer | None:
-    """request: method and path. None unless the answer is 200. Blocks for timeout_s at most."""
+    """Sends `request`, a method and a path, and returns the response if it is a 200, or else None. Blocks for
+    `timeout_s` at most."""
     deadline = time.monotonic() + timeout_s
     headers = [("Host", shown(address)), ("Connection", "close"), ("Content-Length", "0")]
     try:
         with socket.create_connection(address, timeout_s) as sock:
             sock.sendall(head_bytes(f"{request} HTTP/1.1", headers))
-            answer = answer_on(sock, shown(address), deadline, _ANSWER_MAX)
+            response = answer_on(sock, shown(address), deadline, _RESPONSE_BYTES_MAX)
     except (OSError, ChannelError, HeadError):
         return None
-    return answer if answer.status == HTTPStatus.OK else None
+    return response if response.status == HTTPStatus.OK else None
 
 
 def parsed(body: bytes) -> Digests | None:
-    """{"/etc/swift/object.ring.gz": MD5} by file name; None when it is something else. Pure."""
+    """Parses a body such as {"/etc/swift/object.ring.gz": MD5} into digests by base name. Returns None if it is
+    invalid."""
     try:
         value = json.loads(body)
     except (ValueError, RecursionError):

@@ -1,14 +1,14 @@
-"""The holder of the rings: one node keeps the builders, and every change of drives is planned and done there.
+"""The ring coordinator: the one node that keeps the ring builders, and plans and applies every change of drives.
 
-Changes are compare-and-swap: who applies one says for which version it was planned. Files and crashes are the business
-of cluster/ring_store.py, what a change means that of cluster/placement.py; here are the lock, the version and the
-refusals. The lock is the directory's .lock, which objstore-ring-builder takes too.
+A change is a compare-and-swap on the ring version for which it was planned. This module has the lock, the version check
+and the refusals. ring_store.py handles the files and crash recovery, and placement.py computes the effect of a change.
+The lock is the directory's .lock file, which objstore-ring-builder also takes.
 
-A ring lists the replicas that its step moves, whose old copies stay in their quorums (ring/moves.py). They leave with
-the next step, or with end_moves() after the last one; other changes keep them.
+A ring lists the replicas that its step moves, and their old copies stay in the quorum (ring/moves.py). The old copies
+leave it with the next step, or with end_moves() after the last step. Other changes keep them.
 
-By hand everything may still be done: builders that somebody has changed are taken over at the next look, under a new
-version; a ring that no builder here has made is reported and never overwritten.
+Operators can still work by hand. A builder that was edited is adopted under a new version at the next access. A ring
+that no local builder produced is reported and never overwritten.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _RELEASED = (
 
 
 class VersionConflict(DomainError):
-    """Somebody else has changed the rings since the plan was made."""
+    """The rings have changed since the plan was computed."""
 
     def __init__(self, expected: int, found: int) -> None:
         super().__init__(f"the rings are at version {found}, the plan was made for {expected}: plan again")
@@ -51,7 +51,7 @@ class VersionConflict(DomainError):
 
 
 class ForeignRing(DomainError):
-    """Rings that were not made from the builders beside them; each reason is a sentence with what to do."""
+    """Some rings were not produced by the builders beside them. Each reason is a message that gives the next step."""
 
     def __init__(self, reasons: list[str]) -> None:
         super().__init__("; ".join(reasons))
@@ -59,7 +59,7 @@ class ForeignRing(DomainError):
 
 
 class Planner(Protocol):
-    """What the commands need of a holder, here or on another node (cluster/client.py)."""
+    """The interface through which commands use a local or remote coordinator (cluster/agent/client.py)."""
 
     def version(self) -> int: ...
 
@@ -70,8 +70,11 @@ class Planner(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Snapshot:
-    """What a plan starts from. foreign: sentences about rings no builder here has made; there are no builders then.
-    moves: of each ring that has a builder."""
+    """The state from which a plan is computed.
+
+    foreign: Messages about rings that no local builder produced. If there are any, `builders` is empty.
+    moves: The moving replicas of each ring that has a builder.
+    """
 
     manifest: Manifest
     foreign: list[str]
@@ -81,8 +84,11 @@ class _Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class _Decision:
-    """What a change comes to: a plan, and the builders it leaves behind by ring name. arrived: the rings whose earlier
-    moves end with it."""
+    """The result of planning a change.
+
+    builders: The builders after the change, by ring name.
+    arrived: The names of the rings whose earlier moves end with this change.
+    """
 
     plan: ChangePlan
     builders: Mapping[str, RingBuilder]
@@ -90,32 +96,33 @@ class _Decision:
 
 
 class Holder:
-    """etc: the directory of the builders and rings. One at a time works there, whatever its process.
+    """The coordinator of the builders and rings in `etc`. A file lock serializes access across processes.
 
-    Everything raises LockTimeout, OSError, and DomainError of a file that cannot be read, besides what it says.
+    In addition to the documented errors, every method can raise LockTimeout, OSError, or DomainError for a file that
+    cannot be read.
     """
 
     def __init__(self, etc: Path, fs: Fs | None = None, clock: Clock | None = None) -> None:
         self._fs = fs or Fs()
         self._clock = clock or SystemClock()
         self._store = RingStore(etc, self._fs)
-        # What the files were when they were last found to be what the manifest says: polling costs a stat each.
+        # The file signatures from the last time that the files matched the manifest. Polling costs one stat per file.
         self._seen: tuple[object, ...] | None = None
         self._manifest = Manifest()
 
     def repair(self) -> None:
-        """Finish a change that a crash interrupted, if there is one; otherwise nothing is touched."""
+        """Completes a change that a crash interrupted. Changes nothing if there is none."""
         if self._store.is_interrupted:
             with self._locked():
                 self._store.recover()
 
     def version(self) -> int:
-        """Of the rings as they are."""
+        """Returns the current version of the rings."""
         with self._opened() as manifest:
             return manifest.version
 
     def rings(self) -> RingSet:
-        """What every node should have. Raises ForeignRing."""
+        """Returns the rings that every node should have. Raises ForeignRing."""
         with self._opened() as manifest:
             foreign = self._foreign(manifest)
             if foreign:
@@ -123,18 +130,19 @@ class Holder:
             return self._store.ring_set(manifest)
 
     def foreign(self) -> list[str]:
-        """Sentences about rings that no builder here has made."""
+        """Returns a message for each ring that no local builder produced."""
         with self._opened() as manifest:
             return self._foreign(manifest)
 
     def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
-        """What a change would do; nothing is changed. A refusal is part of the plan."""
+        """Computes the effect of a change without applying it. Refusals are returned in the plan."""
         return self._decide(change, self._snapshot(), usage or Usage()).plan
 
     def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet:
-        """Do the first step of a change, all rings or none, and return them. usage: as it was for the plan.
+        """Applies the first step of a change to all rings atomically, and returns the rings.
 
-        Raises VersionConflict when the rings are not at expected_version, ChangeRefused.
+        `usage` should be the value that was used for the plan. Raises VersionConflict if the rings are not at
+        `expected_version`, or ChangeRefused.
         """
         snapshot = self._snapshot()
         _check_version(snapshot.manifest, expected_version)
@@ -148,19 +156,22 @@ class Holder:
             return self._install(decision, manifest)
 
     def following(self) -> Manifest:
-        """The manifest, which says whether the change that was asked for last has further steps."""
+        """Returns the manifest, which records whether the last change has further steps."""
         with self._opened() as manifest:
             return manifest
 
     def pause(self, is_paused: bool) -> None:
-        """Whether further steps wait until this is said otherwise: steps of later changes too."""
+        """Pauses or resumes automatic steps, including those of later changes."""
         with self._opened() as manifest:
             if manifest.is_paused != is_paused:
-                self._mark(replace(manifest, is_paused=is_paused))
+                self._write_manifest(replace(manifest, is_paused=is_paused))
 
     def go_on(self, expected_version: int) -> int:
-        """The next step of what was asked for, because what has moved has arrived everywhere: min_part_hours waits for
-        nothing else. Partition replicas that move; 0: there was no further step. Raises as apply() does."""
+        """Applies the next step of the last change, and returns the number of replicas moved, or 0 if no step was left.
+
+        The caller has established that all earlier moves are complete, so min_part_hours is not waited for. Raises the
+        same errors as apply().
+        """
         decision = self._next_step(expected_version)
         moves = sum(ring.steps[0].moves for ring in decision.plan.rings)
         with self._opened() as manifest:
@@ -168,12 +179,14 @@ class Holder:
             if moves:
                 self._install(decision, manifest)
             else:
-                self._mark(replace(manifest, has_more=False))
+                self._write_manifest(replace(manifest, has_more=False))
         return moves
 
     def end_moves(self, expected_version: int) -> bool:
-        """Take the old replicas out of their quorums, because every moved replica is in sync at its destination.
-        Returns False, and changes nothing, while there is a foreign ring. Raises VersionConflict."""
+        """Removes the old replicas from their quorums, once every moved replica is in sync at its destination.
+
+        Returns False, and changes nothing, while there is a foreign ring. Raises VersionConflict.
+        """
         with self._opened() as manifest:
             _check_version(manifest, expected_version)
             if self._foreign(manifest):
@@ -182,22 +195,26 @@ class Holder:
         return True
 
     def foresee(self, expected_version: int) -> None:
-        """Raises what go_on() would; nothing is changed."""
+        """Raises the error that go_on() would raise, without changing anything."""
         self._next_step(expected_version)
 
     def unproven_wait_s(self, *, is_from_now: bool = False) -> int:
-        """How long until min_part_hours, an hour at least, have passed since anything moved last in any ring: what a
-        step waits for where nobody can tell whether what has moved has arrived. is_from_now: as if that were now."""
+        """Returns the seconds until min_part_hours, but at least an hour, have passed since the last move in any ring.
+
+        A step waits this long if there is no evidence that the earlier moves are complete. With `is_from_now`, the last
+        move is taken to be now.
+        """
         with self._opened():
             builders = [self._store.builder(name) for name in self._store.builder_names()]
         now_s = self._now_s()
         return max((_hours_left_s(builder, now_s, is_from_now=is_from_now) for builder in builders), default=0)
 
     def rebuild_from_rings(self, min_part_hours: int = MIN_PART_HOURS) -> RingSet:
-        """Make builders from the ring files, for rings whose builder is lost or has not made them; others stay. What a
-        ring does not tell is taken for the worst: every partition counts as just moved.
+        """Recreates the builders that are missing or do not match their rings from the ring files, and keeps the
+        others.
 
-        The version goes on from that of rings.json, which came with the rings.
+        A ring does not record when its partitions moved, so every partition counts as just moved. The version continues
+        from the one in rings.json, which was distributed with the rings.
         """
         with self._locked():
             self._store.recover()
@@ -215,7 +232,7 @@ class Holder:
 
     @contextmanager
     def _opened(self) -> Iterator[Manifest]:
-        """Under the lock, with repaired what a crash left and taken over what was done by hand."""
+        """Takes the lock, recovers from a crash, adopts manual changes, and yields the manifest."""
         with self._locked():
             self._store.recover()
             if self._seen is None or self._seen != self._store.signatures():
@@ -223,7 +240,7 @@ class Holder:
                 self._seen = self._store.signatures()
             yield self._manifest
 
-    def _mark(self, manifest: Manifest) -> None:
+    def _write_manifest(self, manifest: Manifest) -> None:
         self._store.mark(manifest)
         self._manifest, self._seen = manifest, self._store.signatures()
 
@@ -243,7 +260,8 @@ class Holder:
         ]
 
     def _snapshot(self) -> _Snapshot:
-        """Taken under the lock; reckoning with it is not, for a large ring takes seconds."""
+        """Reads the state under the lock. Planning happens outside the lock, because it takes seconds for a large
+        ring."""
         with self._opened() as manifest:
             foreign = self._foreign(manifest)
             names = [] if foreign else self._store.builder_names()
@@ -251,22 +269,22 @@ class Holder:
             return _Snapshot(manifest, foreign, builders, {name: self._store.moves(name) for name in names})
 
     def _decide(self, change: Change, snapshot: _Snapshot, usage: Usage, *, has_arrived: bool = False) -> _Decision:
-        """has_arrived: every node has reported that the earlier moves are complete."""
+        """Plans a change. `has_arrived` means that every node has reported that the earlier moves are complete."""
         refusals, builders = list(snapshot.foreign), snapshot.builders
-        concerned = [name for name, builder in builders.items() if is_concerned(name, builder, change)]
-        if not concerned and not refusals:
+        affected = [name for name, builder in builders.items() if is_concerned(name, builder, change)]
+        if not affected and not refusals:
             if builders and isinstance(change, RemoveNode):
                 note = f"{change.node.name} has no drives in the rings, so the rings do not change"
                 return _Decision(ChangePlan(snapshot.manifest.version, (), notes=(note,)), {}, ())
             refusals = [unknown(change, builders)]
         placed: dict[str, Placed] = {}
         arrived, now_s = [], self._now_s()
-        for name in concerned:
+        for name in affected:
             builder, moves = builders[name], snapshot.moves[name]
             if has_arrived or (isinstance(change, Continue) and not builder.seconds_until_moves(now_s)):
                 arrived.append(name)
             elif moves and not isinstance(change, Continue):
-                # A partition has one move at a time, however long ago this one began.
+                # A partition has only one move at a time, however long ago that move began.
                 builder.hold(moves, now_s)
             try:
                 placed[name] = place(name, builder, change, now_s, usage)
@@ -286,7 +304,7 @@ class Holder:
         return _Decision(plan, {name: each.builder for name, each in placed.items()}, arrived)
 
     def _next_step(self, expected_version: int) -> _Decision:
-        """What follows by itself now. Raises VersionConflict, ChangeRefused."""
+        """Plans the next automatic step. Raises VersionConflict or ChangeRefused."""
         snapshot = self._snapshot()
         _check_version(snapshot.manifest, expected_version)
         by_hand = [name for name, builder in snapshot.builders.items() if builder.is_changed]

@@ -1,6 +1,6 @@
-"""What travels between a command and the agent of the holder: changes, plans and refusals as JSON. Pure.
+"""The JSON messages between a command and the coordinator's agent: changes, plans and refusals.
 
-client.py asks, agent.py answers; neither believes the other.
+Both ends validate what they receive. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ _REASONS_MAX = 1000
 
 
 class HolderRefused(DomainError):
-    """The holder answered no, in words for a human."""
+    """The coordinator refused a request. The message is meant for the user."""
 
 
 def asked(change: Change, usage: Usage | None, expected_version: int | None = None) -> bytes:
-    """The body that asks for a plan, or with a version for its execution."""
+    """Returns the body that requests a plan or, with `expected_version`, its application."""
     message: dict[str, Any] = {"change": to_json(change), "usage": usage_to_json(usage or Usage())}
     if expected_version is not None:
         message["version"] = expected_version
@@ -33,7 +33,7 @@ def asked(change: Change, usage: Usage | None, expected_version: int | None = No
 
 
 def usage_to_json(usage: Usage) -> dict[str, Any]:
-    """Any: what JSON has."""
+    """Returns the usage as JSON values."""
     return {
         "partition_bytes": dict(usage.partition_bytes),
         "room": [[*place, room] for place, room in usage.room.items()],
@@ -67,7 +67,10 @@ def plan_of(body: bytes) -> ChangePlan:
 
 
 def refusal(error: DomainError | ChangeRefused) -> bytes:
-    """An error of the holder as a body."""
+    """Encodes an error of the coordinator as a response body.
+
+    The class names ChangeRefused and ForeignRing are part of the wire format, which older releases parse.
+    """
     message: dict[str, Any] = {"error": str(error)}
     if isinstance(error, VersionConflict):
         message |= {"expected": error.expected, "found": error.found}
@@ -77,7 +80,8 @@ def refusal(error: DomainError | ChangeRefused) -> bytes:
 
 
 def refused(body: bytes) -> Exception:
-    """The inverse, to be raised: VersionConflict, ChangeRefused, ForeignRing or HolderRefused."""
+    """Decodes the output of encode_refusal() into a VersionConflict, ChangeRefused, ForeignRing or
+    CoordinatorRefused."""
     try:
         fields = Fields.parse(body, "answer")
         if "expected" in fields:

@@ -1,4 +1,4 @@
-"""Builds the identity checks of a server or daemon from its settings (decision 28)."""
+"""Construction of a server's or daemon's cluster and drive identity checks from its settings (decision 28)."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from objstore.runtime.fs import Fs
 
 
 def places_of(server: ServerFile) -> LivePlaces:
-    """server: a storage server."""
+    """Returns the devices that the rings place at a storage server."""
     return LivePlaces(server.swift_dir, server.role.removesuffix("-server"), server.address)
 
 
 def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> DriveGuard:
-    """server: a storage server. fs: writes the labels; None only inspects the drives."""
+    """Returns the guard of a storage server's drives. It writes labels through `fs`, and only reads if `fs` is None."""
     return DriveGuard(
         server.devices,
         identity_of(cluster).cluster,
@@ -35,8 +35,10 @@ def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> D
 
 
 def drive_paths(server: ServerFile) -> list[Path]:
-    """The drives that the rings place at a storage server, whether or not they are present. If the rings do not name
-    the server, every folder under its `devices` may be a drive."""
+    """Returns the drives that the rings place at a storage server, whether or not they are present.
+
+    If the rings do not name the server, every folder under its `devices` may be a drive.
+    """
     names = places_of(server).current.own_names
     if names:
         return [server.devices / name for name in sorted(names)]
@@ -44,7 +46,7 @@ def drive_paths(server: ServerFile) -> list[Path]:
 
 
 def inspecting_guards(servers: Iterable[ServerFile]) -> list[DriveGuard]:
-    """Guards that only read, for status and doctor. A server whose swift.conf cannot be read has none."""
+    """Returns read-only guards, for status and doctor. A server whose swift.conf cannot be read is skipped."""
     guards = []
     for server in servers:
         with suppress(ConfigError):  # The checks of the configuration report this.
@@ -53,7 +55,7 @@ def inspecting_guards(servers: Iterable[ServerFile]) -> list[DriveGuard]:
 
 
 def drive_problem(guards: Iterable[DriveGuard], name: str) -> str:
-    """Why one of the servers refuses its drive of that name, as "cause; next step"; "" if none does."""
+    """Returns why a guard refuses the drive of this name, as "cause; next step", or "" if none does."""
     return next((problem for guard in guards if (problem := guard.problem(name))), "")
 
 
@@ -63,7 +65,8 @@ def identity_of(cluster: Cluster) -> ClusterIdentity:
 
 @contextmanager
 def storage_identity(server: ServerFile, cluster: Cluster) -> Iterator[DriveGuard]:
-    """Parts built inside the block identify their cluster to peers, and check and label the server's drives."""
+    """Makes the components that are built inside the block identify their cluster to peers, and check and label the
+    server's drives."""
     guard = drive_guard(server, cluster, Fs())
     with calling_as(identity_of(cluster)), guarding(server.devices, guard):
         yield guard

@@ -1,4 +1,4 @@
-"""The ini files of a new cluster, as text: what an operator edits afterwards. Nothing here is read back.
+"""Templates for the ini files of a new cluster, which the operator may edit afterwards.
 
 Paths are relative to the file (%(here)s), so that a stopped cluster can be moved.
 """
@@ -114,12 +114,12 @@ class Admin:
     key: str
 
     def tempauth(self, fernet_key: str) -> dict[str, str]:
-        """The settings of a tempauth that knows this user and makes tokens with this key."""
+        """Returns the tempauth settings that define this user and issue tokens with this key."""
         return {"fernet_keys": fernet_key, f"user_{self.account}_{self.user}": f"{self.key} .admin"}
 
 
 def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str]) -> str:
-    """policy_names: in the order of their indexes; the first is the default."""
+    """Returns the text of swift.conf. `policy_names` is in index order, and the first policy is the default."""
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
@@ -127,7 +127,7 @@ def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str]) -> str:
 
 
 def proxy_conf(ip: str, port: int, workers: str, tempauth: Mapping[str, str]) -> str:
-    """tempauth: settings of the filter, users among them."""
+    """Returns the text of the proxy's file. `tempauth` has the settings of that filter, including its users."""
     text = _PROXY_CONF.format(
         pointer=_pointer("proxy-server"), ip=ip, port=port, workers=workers, tempauth=_lines(tempauth),
         pipeline=_pipeline("proxy"),
@@ -136,7 +136,7 @@ def proxy_conf(ip: str, port: int, workers: str, tempauth: Mapping[str, str]) ->
 
 
 def console_conf(ip: str, port: int, cert_file: str, key_file: str) -> str:
-    """cert_file, key_file: of the proxy; both "" without TLS."""
+    """Returns the text of the console's file. The certificate and key files are the proxy's, or "" without TLS."""
     tls = f"cert_file = {cert_file}\nkey_file = {key_file}\n" if cert_file else ""
     return _CONSOLE_CONF.format(pointer=_pointer("console"), ip=ip, port=port, tls=tls)
 
@@ -144,8 +144,11 @@ def console_conf(ip: str, port: int, cert_file: str, key_file: str) -> str:
 def server_conf(
     kind: str, node: str, ip: str, port: int, rsync: str, devices: str = "", *, mount_check: bool = False
 ) -> str:
-    """rsync: what an rsync daemon's modules lie under, rsync://HOST:PORT (cluster/rsyncd.py). devices: the directory of
-    the node's drives; "" is the one inside the cluster's directory."""
+    """Returns the text of a storage server's file.
+
+    rsync: The base URL of the rsync modules, rsync://HOST:PORT (cluster/local/rsyncd.py).
+    devices: The parent directory of the node's drives. "" selects the one inside the cluster directory.
+    """
     assert kind in STORAGE_KINDS
     text = _SERVER_CONF.format(
         pointer=_pointer(f"{kind}-server"), ip=ip, port=port, node=node, kind=kind,
@@ -165,22 +168,22 @@ def _filters(kind: str, but: str = "") -> str:
 
 
 def _daemons(kind: str, rsync: str, *, is_shared: bool) -> str:
-    """The sections of those daemons whose defaults would not do in a new cluster. is_shared: all its nodes are on one
-    machine."""
+    """Returns the sections of the daemons whose defaults do not suit a new cluster. `is_shared` is true if all nodes
+    run on one machine."""
     text, known = "", installed()
     for name in known.names(DAEMON_GROUP):
         settings = known.settings_class(DAEMON_GROUP, name)
         if settings is None or name.partition("-")[0] != kind:
             continue
-        said = {**settings.OF_NEW_CLUSTER, **(settings.OF_ONE_MACHINE if is_shared else {})}
-        if said:
-            values = {key: value.format(rsync=rsync, kind=kind) for key, value in said.items()}
+        overrides = {**settings.OF_NEW_CLUSTER, **(settings.OF_ONE_MACHINE if is_shared else {})}
+        if overrides:
+            values = {key: value.format(rsync=rsync, kind=kind) for key, value in overrides.items()}
             text += f"\n[{name}]\n{_lines(values)}\n"
     return text
 
 
 def _lines(settings: Mapping[str, str]) -> str:
-    """An indented line continues the value above it."""
+    """Formats settings as ini lines. The continuation lines of a value are indented."""
     return "\n".join(f"{key} = {value}".replace("\n", "\n    ") for key, value in settings.items())
 
 

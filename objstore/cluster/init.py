@@ -1,7 +1,7 @@
-"""Laying out a new cluster in a directory: secrets, ini files, rings, device directories.
+"""Creation of a new cluster in a directory: its secrets, ini files, rings and drive directories.
 
-Everything is made in DIR/.init and renamed to DIR/etc as the last step: a crash leaves no cluster or a whole one, and
-what is there is never overwritten.
+The files are written to DIR/.init, which is renamed to DIR/etc as the last step. A crash therefore leaves either a
+complete cluster or none. An existing cluster is never overwritten.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _KEY_BYTES = 18
 
 
 class InitError(Exception):
-    """A directory cannot become a cluster; the text is one line for a human."""
+    """A cluster cannot be created in the directory. The message is one line for the user."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,11 @@ class PolicyPlan:
 
 @dataclass(frozen=True, slots=True)
 class InitPlan:
-    """What was asked for. port 0: any free one, which is then kept. base_port: where the nodes' ports are sought."""
+    """The options for a new cluster.
+
+    port: The proxy's port. 0 selects a free port, which is then written to the proxy's file.
+    base_port: The port at which the search for the nodes' ports begins.
+    """
 
     nodes: int = 4
     replicas: float = 3.0
@@ -64,7 +68,7 @@ class InitPlan:
 
 
 def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
-    """Make a cluster in a directory that has none; returns its first user. Raises InitError."""
+    """Creates a cluster in a directory that has none, and returns its first user. Raises InitError."""
     assert not directory.exists, "never overwrite a cluster"
     check_directory(directory.root, fs)
     check_plan(plan)
@@ -90,12 +94,13 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
 
 
 def first_admin() -> Admin:
-    """With a key that nobody has seen."""
+    """Returns the first user, with a new random key."""
     return Admin("admin", "admin", secrets.token_urlsafe(_KEY_BYTES))
 
 
 def check_directory(root: Path, fs: Fs) -> None:
-    """The directory exists afterwards, can be written and keeps extended attributes. Raises InitError."""
+    """Creates a directory if necessary, and checks that it is writable and supports extended attributes. Raises
+    InitError."""
     try:
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         fd, path = fs.open_temporary(str(root), prefix=".check.")
@@ -116,7 +121,7 @@ def check_directory(root: Path, fs: Fs) -> None:
 
 
 def check_plan(plan: InitPlan) -> None:
-    """Raises InitError for numbers that make no cluster."""
+    """Raises InitError if a number in the plan is out of range or the proxy's port is unavailable."""
     if not 1 <= plan.nodes <= 1000:
         raise InitError(f"--nodes {plan.nodes}: expected 1 to 1000")
     for policy in plan.all_policies:
@@ -131,7 +136,7 @@ def check_plan(plan: InitPlan) -> None:
 
 
 def _nodes(plan: InitPlan) -> Iterator[NewNode]:
-    """Nodes with a base port each, whose ports are all free now."""
+    """Yields the nodes, each with a range of ports that is currently free."""
     port = plan.base_port
     for number in range(1, plan.nodes + 1):
         while not all(is_free((STORAGE_IP, port + offset)) for offset in range(len(STORAGE_KINDS))):
@@ -143,8 +148,11 @@ def _nodes(plan: InitPlan) -> Iterator[NewNode]:
 
 
 def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
-    """swift.conf and the proxy's file, with new secrets. Besides `admin`, who has an account like others, there is who
-    administers the cluster: keys that programs are given for their data open no more than that."""
+    """Writes swift.conf and the proxy's file, with new secrets.
+
+    `admin` owns an ordinary account. A second user administers the cluster, so that the keys which applications use for
+    their data give no administrative access.
+    """
     policy_names = [policy.name for policy in plan.all_policies]
     prefix, suffix = (secrets.token_hex(_SECRET_BYTES) for _ in range(2))
     write_new(etc / "swift.conf", ini_text.swift_conf(prefix, suffix, policy_names), 0o600)
@@ -157,7 +165,7 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
 
 
 def check_written(etc: Path) -> None:
-    """What was asked for went into files unseen: names of policies and numbers of workers may be wrong."""
+    """Validates the files just written, because the policy names and the number of workers went in unchecked."""
     try:
         load_cluster(etc)
         wrong = ServerSettings.from_pairs({"workers": read_ini(etc / "proxy-server.conf").pairs(DEFAULT)["workers"]})[1]
@@ -174,7 +182,7 @@ def _what(problem: ConfigProblem) -> str:
 
 
 def _rsync_port(plan: InitPlan, nodes: list[NewNode]) -> int:
-    """A free port for the rsync daemon that all nodes share: the first after theirs."""
+    """Returns the first free port after the nodes' ports, for the rsync daemon that all nodes share."""
     port = max([node.first_port for node in nodes], default=plan.base_port) + _PORT_STEP
     while not is_free((STORAGE_IP, port)):
         port += _PORT_STEP
@@ -191,7 +199,7 @@ def _write_node(etc: Path, node: NewNode, rsync_port: int) -> None:
 
 
 def write_rings(etc: Path, plan: InitPlan, nodes: Sequence[NewNode]) -> None:
-    """Builders and rings of accounts, containers and every policy's objects."""
+    """Writes the builders and rings for accounts, containers and the objects of every policy."""
     new_rings.write(etc, "account", "account", RingPlan(plan.replicas, plan.part_power), nodes)
     new_rings.write(etc, "container", "container", RingPlan(plan.replicas, plan.part_power), nodes)
     for index, policy in enumerate(plan.all_policies):
@@ -200,7 +208,7 @@ def write_rings(etc: Path, plan: InitPlan, nodes: Sequence[NewNode]) -> None:
 
 
 def write_new(path: Path, text: str, mode: int, encoding: str = "utf-8") -> None:
-    """Created with its mode: there is no moment in which others could read a key."""
+    """Creates a file with its final mode, so that other users can never read a key in it."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     with os.fdopen(fd, "w", encoding=encoding) as file:
         file.write(text)

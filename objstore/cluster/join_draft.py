@@ -1,7 +1,8 @@
-"""DIR/.join (0700): what a join keeps of itself while it is under way, so that the same command goes on with it.
+"""The state of a join in progress, in DIR/.join (mode 0700), from which the same command can resume.
 
-join.json (0600): who the node will be (id, addresses, certificate and its key), which token it has shown, and what that
-has bought: the cluster's secrets. Written once whole, and again when another token had to be bought with.
+join.json (mode 0600) has the node's identity (id, addresses, certificate and private key), the id of the token that it
+used, and the cluster's secrets. The file is written atomically, and rewritten if the secrets have to be fetched again
+with another token.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ STATE = "join.json"
 
 @dataclass(frozen=True, slots=True)
 class Begun:
-    """Who this node will be, and what the token of that id has bought."""
+    """The identity of the joining node, and the secrets and members that it received for the token `token_id`."""
 
     node_id: str
     ip: str
@@ -36,13 +37,13 @@ class Begun:
 
 
 def shared_and_members(fields: Fields) -> tuple[Shared, Members]:
-    """What a token buys. Raises BadFields, MembersError."""
+    """Parses the secrets and members that a token is exchanged for. Raises BadFields or MembersError."""
     text = fields.long_text("members", members_file.BYTES_MAX)
     return node_layout.shared_of(fields.object("shared")), members_file.parse(text.encode(), "members")
 
 
 def keep(draft: Path, begun: Begun, fs: Fs) -> None:
-    """Durable before this returns. Raises OSError."""
+    """Writes the state durably. Raises OSError."""
     draft.mkdir(mode=0o700, exist_ok=True)
     fs.replace_file(str(draft / STATE), _text(begun).encode(), 0o600)
     fs.sync_directory(str(draft.parent))
@@ -65,7 +66,7 @@ def _text(begun: Begun) -> str:
 
 
 def resumed(draft: Path) -> Begun | None:
-    """A join that broke off after its token was used; None when there is none."""
+    """Returns the state of a join that was interrupted after it used its token, or None if there is none."""
     try:
         fields = Fields.parse((draft / STATE).read_bytes(), str(draft / STATE))
         shared, members = shared_and_members(fields)
@@ -85,5 +86,5 @@ def resumed(draft: Path) -> Begun | None:
     except FileNotFoundError:
         return None
     except (OSError, BadFields, members_file.MembersError):
-        # It was cut short by the crash that ended it: the token it had is gone with it.
+        # The file is unreadable or incomplete, so the join starts again and needs a new token.
         return None

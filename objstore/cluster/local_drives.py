@@ -1,8 +1,8 @@
-"""Drives of the node in a directory, looked at and made ready where they are: by a command there, or for a command on
-another node by the agent.
+"""Inspection and preparation of a node's drives, by a local command or by the agent on behalf of a remote one.
 
-Looking changes nothing. What the rings are to name is made ready before they do: its directory is there, is mounted if
-the node's drives are, can be written, keeps extended attributes, and holds no data that must not come back.
+Inspection changes nothing. A drive is prepared before it is added to the rings: its directory must exist, be mounted if
+the node's drives are mount points, be writable, support extended attributes, and hold no data that could resurrect
+deleted objects.
 """
 
 from __future__ import annotations
@@ -38,20 +38,23 @@ from objstore.runtime.votes import withhold
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """left: partitions and container rows on the drives that were asked about, None when one could not be looked at.
-    weight: of the new drive by its size, None where it has no file system of its own."""
+    """The result of inspecting drives.
+
+    left: The number of partitions and async pendings on the drives, or None if a drive could not be inspected.
+    weight: The new drive's weight by size, or None if it has no file system of its own.
+    """
 
     left: int | None
     weight: int | None = None
     usage: Usage = field(default_factory=Usage)
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the result as JSON values."""
         return {"left": self.left, "weight": self.weight, "usage": usage_to_json(self.usage)}
 
 
 def look_of(fields: Fields) -> Look:
-    """The inverse of to_json(), of what another node said. Raises BadFields."""
+    """Parses the output of to_json() from another node. Raises BadFields."""
     left = None if fields.plain().get("left") is None else fields.number("left")
     is_weighed = fields.plain().get("weight") is not None
     weight = fields.number("weight", 1, drive_weights.WEIGHT_MAX) if is_weighed else None
@@ -60,21 +63,24 @@ def look_of(fields: Fields) -> Look:
 
 @dataclass(frozen=True)
 class LocalDrives:
-    """directory: of the cluster. node: its name; its servers are on this machine. Everything raises ConfigError."""
+    """The drives of the node named `node`, whose servers run on this machine. Every method can raise ConfigError."""
 
     directory: ClusterDirectory
     node: str
 
     def look(self, held: Sequence[str] = (), new: str = "") -> Look:
-        """held: drives whose partitions are counted. new: one that is to join; "" is none. Blocks as long as the disks
-        do. Raises DriveError."""
+        """Inspects the node's drives. Blocks for as long as the drives do. Raises DriveError.
+
+        held: The drives whose partitions are counted.
+        new: The name of a drive to be added, or "".
+        """
         servers = [server for server in glance(self.directory) if server.node != PROXY_NODE]
         path = self.path(new) if new else None
         usage = measured(servers, self._rings(), [] if path is None else [path])
         return Look(self.left_on(held), None if path is None else drive_weights.of_own_file_system(path), usage)
 
     def left_on(self, drives: Sequence[str]) -> int | None:
-        """Partitions and container rows still there; None when one of the drives cannot be looked at."""
+        """Returns the number of partitions and async pendings on the drives, or None if a drive cannot be inspected."""
         server, total = self._server(), 0
         for drive in drives:
             fact = disk_fact(self.node, self.path(drive), server.settings.mount_check)
@@ -84,7 +90,8 @@ class LocalDrives:
         return total
 
     def prepare(self, drive: str, *, may_have_data: bool) -> None:
-        """The drive can be used afterwards. may_have_data: of this cluster's. Raises DriveError, OSError."""
+        """Prepares a drive for use. With `may_have_data`, it may hold data of this cluster. Raises DriveError or
+        OSError."""
         server, path = self._server(), self.path(drive)
         if server.settings.mount_check and not os.path.ismount(path):
             raise DriveError(
@@ -114,13 +121,13 @@ class LocalDrives:
         withhold(Fs(), path)
 
     def path(self, drive: str) -> Path:
-        """Raises DriveError for a name that no device may have: it may have come from another node."""
+        """Returns the path of a drive. The name may come from another node, so an unsafe one raises DriveError."""
         if not is_safe_name(drive):
             raise DriveError(f"{drive!r:.80}: expected the name of a drive: letters, digits and any of _.-~")
         return Path(os.path.abspath(self._server().devices)) / drive
 
     def _server(self) -> ServerFile:
-        """The object server: all three have the same drives."""
+        """Returns the node's object server. All three storage servers use the same drives."""
         server = next((each for each in self._servers() if each.role == "object-server"), None)
         if server is None:
             raise DriveError(f"{self.node}: {self.directory.root} has no object server of that node")
@@ -135,7 +142,8 @@ class LocalDrives:
 
 
 def _is_in_use(places: Sequence[Places], may_have_data: bool, label: Label) -> bool:
-    """With --keep-data, a drive may take another name on its own node, as in `drive replace OLD NEW`."""
+    """Returns whether a label names a drive in the rings. With --keep-data, a drive may take another name on its own
+    node, as in `drive replace OLD NEW`."""
     address = label.addresses[0]
     return any(
         each.has(address, label.name) and not (may_have_data and address in each.own_addresses) for each in places

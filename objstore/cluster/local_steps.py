@@ -1,7 +1,8 @@
-"""Further steps of changes where all nodes are in one directory on this machine: there are no agents to ask.
+"""The automatic steps of changes in a cluster whose nodes are all in one directory, where there are no agents.
 
-The evidence is the same (settled.py), read from the directory of each node; what may follow on it is said in steps.py.
-A process under `objstore up` (cli/steps.py) goes on, `objstore ring status` only looks.
+The evidence is the same as with agents (cluster/health/convergence.py), but is read directly from each node's files.
+steps.py has the rules. A process under `objstore up` (cli/steps.py) applies the steps, and `objstore ring status` only
+reports them.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.fs import Fs
 from objstore.runtime.listen import Address
 
-_LOOK_S = 2.0
+_PROBE_TIMEOUT_S = 2.0
 
 
 class LocalSteps:
-    """Everything raises OSError, LockTimeout, ConfigError, and DomainError of the directory's files."""
+    """The step scheduler of one directory. Every method can raise OSError, LockTimeout, ConfigError or DomainError."""
 
     def __init__(
         self, directory: ClusterDirectory, at_once: AtOnce, fs: Fs | None = None, clock: Clock | None = None
@@ -42,25 +43,25 @@ class LocalSteps:
         self._at_once = at_once
         self._fs = fs or Fs()
         self._clock = clock or SystemClock()
-        self._holder = Holder(directory.etc, self._fs, self._clock)
-        self._steps = Steps(self._holder, self._clock, ForeignNodes(directory.etc, at_once, self._clock.monotonic))
+        self._coordinator = Holder(directory.etc, self._fs, self._clock)
+        self._steps = Steps(self._coordinator, self._clock, ForeignNodes(directory.etc, at_once, self._clock.monotonic))
 
     def go_on(self) -> bool:
-        """Do the next step if it may follow; whether the rings have changed."""
-        return self._is_wanted() and self._steps.go_on(*self._facts())
+        """Applies the next step if it is due, and returns whether the rings changed."""
+        return self._is_in_progress() and self._steps.go_on(*self._view())
 
     def text(self) -> str:
-        """What the next step waits for, in words for people; "" when there is none."""
-        if not self._is_wanted():
+        """Describes what the next step is waiting for, or returns "" if there is no next step."""
+        if not self._is_in_progress():
             return ""
-        facts, known = self._facts()
+        facts, known = self._view()
         return self._steps.foreseen(self._with_outages(facts), known)
 
     def _with_outages(self, facts: ClusterFacts) -> ClusterFacts:
         """Adds what agents would report: nodes that do not respond, and drives that are missing."""
         addresses = of_servers(glance(self._directory))
-        found = self._at_once({name: partial(self._outage, node) for name, node in addresses.items()}, _LOOK_S)
-        # Where no node is up, the cluster is stopped, which the caller reports.
+        found = self._at_once({name: partial(self._outage, node) for name, node in addresses.items()}, _PROBE_TIMEOUT_S)
+        # If no node is up, the cluster is stopped, which the caller reports.
         is_running = any(is_up for is_up, _ in found.values())
         nodes = []
         for node in facts.nodes:
@@ -69,31 +70,32 @@ class LocalSteps:
         return replace(facts, nodes=tuple(nodes))
 
     def _outage(self, node: NodeAddress) -> tuple[bool, tuple[str, ...]]:
-        """(whether the node's object server accepts connections, its unavailable drives)."""
+        """Returns whether the node's object server accepts connections, and the node's unavailable drives."""
         try:
             drives = VotelessHere(self._directory, self._clock).unavailable(node.name)
         except (DomainError, ConfigError, OSError):
             drives = ()
         try:
-            socket.create_connection((node.ip, node.port("object")), _LOOK_S).close()
+            socket.create_connection((node.ip, node.port("object")), _PROBE_TIMEOUT_S).close()
         except OSError:
             return False, drives
         return True, drives
 
-    def _is_wanted(self) -> bool:
-        """Mostly nothing is to follow, and this is all that is read."""
+    def _is_in_progress(self) -> bool:
+        """Returns whether a change is in progress. Usually none is, and only the manifest is read."""
         manifest = read_manifest(self._directory.etc, self._fs)
         return manifest is not None and (manifest.has_more or manifest.is_moving)
 
-    def _facts(self) -> tuple[ClusterFacts, frozenset[Address]]:
-        """(what nodes here say of themselves, the addresses of their servers)."""
-        version = self._holder.version()
+    def _view(self) -> tuple[ClusterFacts, frozenset[Address]]:
+        """Returns the state of the local nodes and the addresses of their servers."""
+        version = self._coordinator.version()
         servers = of_servers(glance(self._directory)).values()
         nodes = tuple(
-            NodeFact(node.name, node.ip, 0.0, RingState(version, {}), "", self._settled(node.name)) for node in servers
+            NodeFact(node.name, node.ip, 0.0, RingState(version, {}), "", self._converged_version(node.name))
+            for node in servers
         )
         known = frozenset((node.ip, node.port(kind)) for node in servers for kind in STORAGE_KINDS)
         return ClusterFacts("", version, {}, nodes), known
 
-    def _settled(self, node: str) -> int:
+    def _converged_version(self, node: str) -> int:
         return Settlement(self._directory, node, self._fs, self._clock).version()

@@ -1,6 +1,6 @@
-"""Changes of rings that are changes of members too: a node whose drives leave the rings leaves the members with them.
+"""Ring changes that also change the members. A node that is removed from the rings is removed from the members too.
 
-Rings first: a crash in between leaves a member without drives, and the same removal, asked again, finishes it.
+The rings change first. A crash in between leaves a member without drives, and repeating the removal completes it.
 """
 
 from __future__ import annotations
@@ -18,27 +18,28 @@ from objstore.ring.fileformat import load
 
 
 class MemberChanges:
-    """Of the holder's agent. Raises what Holder does, and NotHolder, MembersError."""
+    """Changes on the coordinator's agent. The methods raise NotCoordinator, MembersError and the errors of
+    RingCoordinator."""
 
     def __init__(self, etc: Path, membership: Membership, holder: Holder) -> None:
         self._etc = etc
         self._membership = membership
-        self._holder = holder
+        self._coordinator = holder
 
     def plan(self, change: Change, usage: Usage) -> ChangePlan:
         if _leaving(change, self._membership.require_holder()) is not None and self._is_without_drives(change):
             note = "it has no drives in the rings, and is taken out of the members"
-            return ChangePlan(self._holder.version(), (), notes=(note,))
-        return self._holder.plan(change, usage)
+            return ChangePlan(self._coordinator.version(), (), notes=(note,))
+        return self._coordinator.plan(change, usage)
 
     def apply(self, change: Change, expected_version: int, usage: Usage) -> RingSet:
-        gone = _leaving(change, self._membership.require_holder())
-        if gone is not None and self._is_without_drives(change):
-            rings = self._holder.rings()
+        removed_id = _leaving(change, self._membership.require_holder())
+        if removed_id is not None and self._is_without_drives(change):
+            rings = self._coordinator.rings()
         else:
-            rings = self._holder.apply(change, expected_version, usage)
-        if gone is not None:
-            self._membership.change(lambda now: now.left_by(gone))
+            rings = self._coordinator.apply(change, expected_version, usage)
+        if removed_id is not None:
+            self._membership.change(lambda now: now.left_by(removed_id))
         return rings
 
     def _is_without_drives(self, change: Change) -> bool:
@@ -50,7 +51,7 @@ class MemberChanges:
 
 
 def _leaving(change: Change, members: Members) -> str | None:
-    """The id of the node that a change takes out of the cluster. Raises MembersError when that cannot be."""
+    """Returns the id of the node that a change removes, if any. Raises MembersError if that node cannot be removed."""
     if not isinstance(change, RemoveNode):
         return None
     node = members.named(change.node.name)

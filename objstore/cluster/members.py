@@ -1,15 +1,16 @@
-"""The members file DIR/etc/cluster.json: the nodes of a cluster, and which of them holds the ring builders.
+"""The members file, DIR/etc/cluster.json, which lists a cluster's nodes and names the ring coordinator ("holder").
 
-Every node has the same file; only the holder changes it, and its agent brings it to the others (distribution.py). Who a
-node is itself, it knows by its certificate. What drives there are is said by the rings and nowhere else.
+Every node has the same file. Only the coordinator changes it, and its agent distributes it
+(cluster/agent/distribution.py). A node finds its own entry by its certificate. Drives are recorded only in the rings.
 
     {"cluster": 32 hex, "term": 1, "version": 4, "holder": node id, "rsync_port": 6203, "weights_by_size": true,
      "nodes": [
         {"id": 16 hex, "name": "n1", "zone": "z1", "zone_number": 1, "ip": "10.0.0.1", "agent_port": 6199,
          "fingerprint": SHA-256 of the certificate, "ports": {"object": 6200, "container": 6201, "account": 6202}}]}
 
-(term, version) orders members files. A term has one holder: taking over counts it up, so that the holder before, once
-it is back, learns that it is none any more. Two files of one term with different holders are a split, and refused.
+Members files are ordered by (term, version). Each term has one coordinator. A takeover increments the term, so that a
+former coordinator learns that it was replaced when it returns. Two files of the same term with different coordinators
+indicate a split brain and are refused.
 """
 
 from __future__ import annotations
@@ -34,16 +35,21 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,31}\Z")
 _ZONE_NUMBER_MAX = (1 << 31) - 1
 
 Stamp = tuple[int, int]
-"""(term, version): the newer is the larger."""
+"""The (term, version) of a members file. A newer file compares greater."""
 
 
 class MembersError(DomainError):
-    """A members file that cannot be used, or a change that makes no sense. One line for a human."""
+    """A members file cannot be used, or a change to it is invalid. The message is one line for the user."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node. zone: the operators' word; zone_number: what rings say. ports: of its storage servers, by kind."""
+    """A node of the cluster.
+
+    zone: The zone name that the operator gave.
+    zone_number: The number of that zone in the rings.
+    ports: The ports of the node's storage servers, by kind.
+    """
 
     id: str
     name: str
@@ -57,8 +63,11 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Members:
-    """rsync_port: where the rsync daemon of every node listens, on the node's own address. weights_by_size: new drives
-    get a weight of 1 per gigabyte; in clusters older than that every drive weighs the same."""
+    """The content of a members file.
+
+    rsync_port: The port on which every node's rsync daemon listens, at the node's own address.
+    weights_by_size: If true, new drives get a weight of 1 per gigabyte. In older clusters all drives weigh the same.
+    """
 
     cluster: str
     term: int
@@ -74,7 +83,7 @@ class Members:
 
     @property
     def holding(self) -> Member:
-        """The node that holds the builders."""
+        """The ring coordinator."""
         found = self.by_id(self.holder)
         assert found is not None, "parse() and the changes below keep the holder among the nodes"
         return found
@@ -86,7 +95,7 @@ class Members:
         return next((node for node in self.nodes if node.fingerprint == fingerprint), None)
 
     def named(self, name: str) -> Member:
-        """By its name or its address. Raises MembersError."""
+        """Returns the node with this name or address. Raises MembersError."""
         for node in self.nodes:
             if name in (node.name, node.ip):
                 return node
@@ -96,13 +105,13 @@ class Members:
         return frozenset(node.ip for node in self.nodes)
 
     def server_addresses(self) -> frozenset[Address]:
-        """Of their storage servers, as rings name them."""
+        """Returns the addresses of all members' storage servers, as they appear in the rings."""
         return frozenset((node.ip, node.ports[kind]) for node in self.nodes for kind in STORAGE_KINDS)
 
-    # Changes: each gives the next version
+    # Changes. Each returns a copy with the next version.
 
     def joined_by(self, node: Member) -> Members:
-        """With one node more, or with that node (by id) as it is now. Raises MembersError."""
+        """Adds a node, or replaces the entry that has its id. Raises MembersError."""
         others = [each for each in self.nodes if each.id != node.id]
         for other in others:
             if other.name == node.name:
@@ -120,7 +129,7 @@ class Members:
         return replace(self, version=self.version + 1, nodes=(*others[:position], node, *others[position:]))
 
     def left_by(self, node_id: str) -> Members:
-        """Without a node. Raises MembersError for the holder."""
+        """Removes a node. Raises MembersError if it is the coordinator."""
         if node_id == self.holder:
             raise MembersError(
                 f"{self.holding.name} holds the ring builders; first, on another node: objstore node holder DIR"
@@ -128,25 +137,26 @@ class Members:
         return replace(self, version=self.version + 1, nodes=tuple(node for node in self.nodes if node.id != node_id))
 
     def held_by(self, node_id: str) -> Members:
-        """With another holder, in the next term. Raises MembersError."""
+        """Makes a node the coordinator of the next term. Raises MembersError."""
         if self.by_id(node_id) is None:
             raise MembersError(f"no node with id {node_id}")
         return replace(self, term=self.term + 1, version=self.version + 1, holder=node_id)
 
-    # Text
+    # Encoding
 
     def to_json(self) -> bytes:
         return json.dumps(asdict(self), indent=1).encode() + b"\n"
 
 
 def free_name(members: Members) -> str:
-    """n1, n2, …: the first after all that have been given."""
+    """Returns the name that follows the highest one in use in the sequence n1, n2, …"""
     numbers = [int(node.name[1:]) for node in members.nodes if re.fullmatch(r"n[0-9]{1,9}", node.name)]
     return f"n{max(numbers, default=0) + 1}"
 
 
 def zone_number(zone: str, nodes: Iterable[Member]) -> int:
-    """The number of a zone: the one it has; else, z7 gets 7 when nobody has that, others the first that is free."""
+    """Returns the number of a zone. A new zone named like z7 gets 7 if that is free, and otherwise the lowest free
+    number."""
     known = {node.zone: node.zone_number for node in nodes}
     if zone in known:
         return known[zone]
@@ -165,14 +175,14 @@ def checked_zone(zone: str) -> str:
 
 
 def checked_name(name: str) -> str:
-    """Of a node. Raises MembersError."""
+    """Returns a valid node name unchanged. Raises MembersError."""
     if not _NAME.match(name):
         raise MembersError(f"name {name!r}: expected 1 to 32 letters, digits and any of ._-, as in n1")
     return name
 
 
 def parse(data: bytes, what: str = "members") -> Members:
-    """The inverse of to_json(). Raises MembersError: too long, damaged, or not of one piece."""
+    """Parses the output of to_json(). Raises MembersError if the data is too long, malformed or inconsistent."""
     if len(data) > BYTES_MAX:
         raise MembersError(f"{what}: expected at most {BYTES_MAX} bytes, got {len(data)}")
     try:
@@ -182,7 +192,7 @@ def parse(data: bytes, what: str = "members") -> Members:
 
 
 def read(etc: Path) -> Members | None:
-    """The file of a directory; None when it has none: no cluster of agents. Raises MembersError."""
+    """Reads a directory's members file, or returns None if it has none and so runs no agent. Raises MembersError."""
     path = etc / FILE_NAME
     try:
         data = path.read_bytes()
@@ -194,12 +204,12 @@ def read(etc: Path) -> Members | None:
 
 
 def write(etc: Path, members: Members, fs: Fs) -> None:
-    """Durable, whole or not at all."""
+    """Writes the members file atomically and durably."""
     fs.replace_file(str(etc / FILE_NAME), members.to_json())
 
 
 def member_of(fields: Fields) -> Member:
-    """One node. Raises BadFields."""
+    """Parses one node. Raises BadFields."""
     name, zone = fields.text("name"), fields.text("zone")
     for key, value in (("name", name), ("zone", zone)):
         if not _NAME.match(value):
@@ -217,7 +227,8 @@ def member_of(fields: Fields) -> Member:
 
 
 def ip_of(fields: Fields) -> str:
-    """An address, never a name: it is what rings say and what is admitted. Raises BadFields."""
+    """Parses an IP address. Host names are refused, because the value goes into rings and allowlists. Raises
+    BadFields."""
     try:
         address = ipaddress.ip_address(fields.text("ip", 64))
     except ValueError:
@@ -228,7 +239,7 @@ def ip_of(fields: Fields) -> str:
 
 
 def ports_of(fields: Fields) -> dict[str, int]:
-    """One for each kind of storage server, all different. Raises BadFields."""
+    """Parses one distinct port for each kind of storage server. Raises BadFields."""
     ports = fields.object("ports")
     found = {kind: ports.number(kind, 1, 65535) for kind in STORAGE_KINDS}
     if len(set(found.values())) != len(found):

@@ -1,7 +1,7 @@
-"""This node among the members: the file DIR/etc/cluster.json as the agent keeps it.
+"""An agent's copy of the members file, DIR/etc/cluster.json, and this node's role in it.
 
-The holder changes it; everybody else takes over what is newer. What is older, of another cluster, or of another holder
-in the same term is refused: two holders must not both be believed.
+The coordinator changes the file, and the other nodes adopt newer versions. A node refuses a file that is older, belongs
+to another cluster, or names a different coordinator for the same term, so that it never follows two coordinators.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from objstore.runtime.listen import shown
 
 
 class NotHolder(DomainError):
-    """The node that was asked does not hold the builders."""
+    """The node that received the request is not the ring coordinator."""
 
 
 class MembersRefused(DomainError):
-    """A members file is not taken over."""
+    """A members file was not adopted."""
 
 
 class SplitHolders(MembersRefused):
-    """Two nodes say that they hold the builders in the same term."""
+    """Two nodes claim to be the ring coordinator in the same term."""
 
 
 class Membership:
-    """For the threads of one agent. node_id: of this node."""
+    """The members as the node `node_id` knows them, shared by the threads of its agent."""
 
     def __init__(self, etc: Path, node_id: str, fs: Fs, members: Members) -> None:
         self.node_id = node_id
@@ -45,7 +45,7 @@ class Membership:
 
     @property
     def me(self) -> Member | None:
-        """None once this node has been removed."""
+        """This node's entry, or None if the node has been removed."""
         return self._members.by_id(self.node_id)
 
     @property
@@ -53,7 +53,8 @@ class Membership:
         return self._members.holder == self.node_id
 
     def require_holder(self) -> Members:
-        """Raises NotHolder, which says who is."""
+        """Returns the members if this node is the coordinator. Otherwise raises NotCoordinator, which names the
+        coordinator."""
         members = self._members
         if members.holder != self.node_id:
             holder = members.holding
@@ -61,17 +62,18 @@ class Membership:
         return members
 
     def change(self, change: Callable[[Members], Members]) -> Members:
-        """By the holder; durable when this returns. Raises NotHolder, MembersError, OSError."""
+        """Applies a change on the coordinator and writes it durably. Raises NotCoordinator, MembersError or OSError."""
         with self._lock:
             return self._written(change(self.require_holder()))
 
     def take_over(self) -> Members:
-        """Become the holder of the next term. Raises MembersError, OSError."""
+        """Makes this node the coordinator of the next term. Raises MembersError or OSError."""
         with self._lock:
             return self._written(self._members.held_by(self.node_id))
 
     def adopt(self, new: Members) -> bool:
-        """What another node says; False when it is known already. Raises MembersRefused, OSError."""
+        """Stores members received from another node. Returns False if they are unchanged. Raises MembersRefused or
+        OSError."""
         with self._lock:
             if not self.is_newer(new):
                 return False
@@ -79,7 +81,7 @@ class Membership:
             return True
 
     def is_newer(self, new: Members) -> bool:
-        """Whether adopt() would take them over. Raises MembersRefused."""
+        """Returns whether adopt() would store these members. Raises MembersRefused."""
         old = self._members
         if new.cluster != old.cluster:
             raise MembersRefused("the members file of another cluster")

@@ -1,4 +1,4 @@
-"""The first rings of a cluster: builder and ring file."""
+"""Creation of a cluster's first builders and ring files."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ from objstore.ring.fileformat import save
 from objstore.ring.new_device import NewDevice
 
 WEIGHT = 100.0
-"""Of every drive, where nobody has weighed them."""
+"""The weight of a drive for which no other weight is given."""
 _MIN_PART_HOURS = 1
 
 
 @dataclass(frozen=True, slots=True)
 class NewNode:
-    """A node that is being made: its servers listen on consecutive ports from first_port, in the order of
-    STORAGE_KINDS. weights: of devices whose weight is not WEIGHT."""
+    """A node that is being created.
+
+    first_port: Its servers listen on consecutive ports from this one, in the order of STORAGE_KINDS.
+    weights: The weights of the devices whose weight is not WEIGHT.
+    """
 
     name: str
     zone: int
@@ -41,15 +44,17 @@ class RingPlan:
 
 
 def write(directory: Path, name: str, kind: str, plan: RingPlan, nodes: Sequence[NewNode]) -> None:
-    """Write <name>.builder and <name>.ring.gz. kind: whose ports the devices have. Raises BuilderError for a ring that
-    cannot be made."""
+    """Writes <name>.builder and <name>.ring.gz, with the ports of the servers of this `kind`.
+
+    Raises BuilderError if the ring cannot be built.
+    """
     builder = RingBuilder.create(plan.part_power, plan.replicas, _MIN_PART_HOURS)
     for node in nodes:
         for device in node.devices:
             weight = node.weights.get(device, WEIGHT)
             builder.add_device(NewDevice(node.zone, node.ip, node.port(kind), device, weight, region=1))
     builder.rebalance(now_s=int(time.time()), seed=name)
-    # Nothing has been anywhere else before: the first change need not wait.
+    # No data has moved yet, so the first change need not wait.
     builder.pretend_min_part_hours_passed()
     save_builder(builder, directory / f"{name}.builder")
     save(builder.to_ring(), directory / f"{name}.ring.gz")

@@ -1,7 +1,7 @@
-"""From the name of a node to its address in the rings, and back.
+"""The mapping between node names and addresses in the rings.
 
-Names are those of a cluster directory: DIR/etc/<node>. An address is what a node's ini files say its servers listen
-on.
+A node's name is that of its directory, DIR/etc/<node>. Its addresses are those on which its ini files make its servers
+listen.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from objstore.runtime.listen import shown
 
 
 def of_servers(servers: Iterable[ServerFile]) -> dict[str, NodeAddress]:
-    """By node name, of nodes that have all three storage servers."""
+    """Returns the addresses of the nodes that have all three storage servers, by node name."""
     found: dict[str, dict[str, tuple[str, int]]] = {}
     for server in servers:
         if server.node != PROXY_NODE:
@@ -28,13 +28,13 @@ def of_servers(servers: Iterable[ServerFile]) -> dict[str, NodeAddress]:
 
 
 def devices_of(ring: Ring, kind: str, node: NodeAddress) -> list[Device]:
-    """A node's devices in a ring of that kind."""
+    """Returns a node's devices in a ring of this kind."""
     address = node.ip, node.port(kind)
     return [device for device in ring.devices if device is not None and (device.ip, device.port) == address]
 
 
 def name_of(address: tuple[str, int], nodes: Mapping[str, NodeAddress]) -> str:
-    """The node that has a server there; its address where nobody here knows it."""
+    """Returns the name of the node that has a server at an address, or the address itself if the node is unknown."""
     ip, port = address
     for name, node in nodes.items():
         if node.ip == ip and port in (node.object_port, node.container_port, node.account_port):

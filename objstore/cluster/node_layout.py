@@ -1,13 +1,13 @@
-"""DIR/etc of one node among others: its ini files, its identity, and what it shares with the rest of the cluster.
+"""The files in DIR/etc of a node in a multi-node cluster: its ini files, its identity and the shared secrets.
 
-    DIR/etc/cluster.json                     the members                              (members.py)
-    DIR/etc/cluster.key                      what agents sign with, 0600              (cluster_key.py)
-    DIR/etc/agent.crt, agent.key             who this node is, key 0600               (certificate.py)
-    DIR/etc/tokens.json                      of the holder: digests of join tokens    (token_store.py)
-    DIR/etc/rings.json, *.ring.gz            the rings                                (ring_manifest.py)
+    cluster.json             the members                                   (cluster/state/members.py)
+    cluster.key              the key that signs agents' requests, 0600     (cluster/trust/cluster_key.py)
+    agent.crt, agent.key     the node's certificate; the key is 0600       (cluster/trust/certificate.py)
+    tokens.json              digests of join tokens, on the coordinator    (cluster/trust/token_store.py)
+    rings.json, *.ring.gz    the rings                                     (cluster/state/ring_manifest.py)
 
-Everything is written into a draft, which its caller renames to DIR/etc as the last step. Used by the first node
-(first_node.py) and by every later one (joining.py).
+The functions write to a draft directory, which the caller renames to DIR/etc as its last step. The callers are
+first_node.py and, for every later node, cluster/agent/join.py.
 """
 
 from __future__ import annotations
@@ -41,8 +41,12 @@ SHARED_MAX = 4 << 20
 
 @dataclass(frozen=True, slots=True)
 class Shared:
-    """The secrets every node has. swift_conf: the file's text, read as latin-1. tempauth: settings of the proxies'
-    filter, users and token keys among them. key: of the cluster, as cluster_key.parse reads it."""
+    """The secrets that every node has.
+
+    swift_conf: The text of swift.conf, decoded as Latin-1.
+    tempauth: The settings of the proxies' tempauth filter, including users and token keys.
+    key: The cluster key, in the format that cluster_key.parse() reads.
+    """
 
     swift_conf: str = field(repr=False)
     tempauth: dict[str, str] = field(repr=False)
@@ -54,7 +58,7 @@ class Shared:
 
 @dataclass(frozen=True, slots=True)
 class Proxy:
-    """Where a node's proxy listens. workers: as the setting has it."""
+    """The address of a node's proxy, and the text of its `workers` setting."""
 
     ip: str
     port: int
@@ -62,7 +66,7 @@ class Proxy:
 
 
 def shared_of(fields: Fields) -> Shared:
-    """The inverse of to_json(). Raises BadFields."""
+    """Parses the output of SharedSecrets.to_json(). Raises BadFields."""
     tempauth = fields.object("tempauth")
     if not all(name.isprintable() and "[" not in name for name in tempauth.names(_SETTINGS_MAX)):
         raise BadFields("tempauth: expected names of settings")
@@ -78,7 +82,7 @@ def shared_of(fields: Fields) -> Shared:
 
 
 def shared_in(etc: Path, proxy_conf: Path) -> Shared:
-    """What a node has to give. Raises OSError, ConfigError."""
+    """Reads the secrets that a node passes on to a joining node. Raises OSError or ConfigError."""
     tempauth = {}
     if proxy_conf.exists():
         tempauth = {key: entry.value for key, entry in read_ini(proxy_conf).entries(TEMPAUTH).items() if key != "use"}
@@ -90,7 +94,7 @@ def shared_in(etc: Path, proxy_conf: Path) -> Shared:
 
 
 def free_ports(ip: str, base_port: int, count: int = len(STORAGE_KINDS)) -> int:
-    """The first of `count` ports in a row that are free on an address. Raises InitError."""
+    """Returns the first of `count` consecutive ports that are free on an address. Raises InitError."""
     for port in range(base_port, _PORT_LAST, _PORT_STEP):
         if all(is_free((ip, port + offset)) for offset in range(count)):
             return port
@@ -103,13 +107,13 @@ def write_identity(draft: Path, identity: Certificate) -> None:
 
 
 def write_shared(draft: Path, shared: Shared) -> None:
-    """swift.conf and the cluster's key."""
+    """Writes swift.conf and the cluster key."""
     write_new(draft / "swift.conf", shared.swift_conf, 0o600, encoding="latin-1")
     write_new(draft / CLUSTER_KEY_FILE, shared.key + "\n", 0o600)
 
 
 def write_node(draft: Path, node: Member, members: Members, drives: Drives) -> None:
-    """The ini files of a node's storage servers."""
+    """Writes the ini files of a node's storage servers."""
     (draft / node.name).mkdir()
     rsync = f"rsync://{{replication_ip}}:{members.rsync_port}"
     for kind in STORAGE_KINDS:

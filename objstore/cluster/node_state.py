@@ -1,7 +1,8 @@
-"""What the holder and a node tell each other in a round, and what the holder knows of every node afterwards. Pure.
+"""The messages of a distribution round, and the coordinator's resulting view of all nodes. This module does no I/O.
 
-Every few seconds the holder sends each node what it knows of all (so that every node can tell people), and the node
-answers with the state of its members file and rings. Ages are seconds by the sender's clock: clocks may differ.
+Every few seconds the coordinator sends its view to each node, so that any node can report on the whole cluster. The
+node responds with the state of its members file and rings. Times are sent as ages in seconds, because the nodes' clocks
+may differ.
 """
 
 from __future__ import annotations
@@ -21,10 +22,14 @@ _DRIVE_NAME_MAX = 255
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """Of a node, by itself. holder: whom it takes for the holder in its term. settled: version of the rings by which
-    everything is in its place, as far as the node can tell (settled.py). key: of the cluster's key there. voteless:
-    partitions that its drives have no vote for yet (voteless.py). unavailable: its drives that are missing or not
-    mounted."""
+    """The state that a node reports about itself.
+
+    holder: The id of the node that it considers the coordinator of its term.
+    settled: The ring version at which it has converged (cluster/health/convergence.py).
+    key: The version of its cluster key.
+    voteless: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
+    unavailable: The names of its drives that cannot be used.
+    """
 
     members: Stamp
     holder: str
@@ -35,7 +40,7 @@ class NodeState:
     unavailable: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the state as JSON values."""
         return {
             "members": list(self.members),
             "holder": self.holder,
@@ -49,8 +54,12 @@ class NodeState:
 
 @dataclass(frozen=True, slots=True)
 class NodeFact:
-    """A node, by the holder. age_s: since it answered, None when it never has. problem: why it has not what it should
-    have, "" when it has. settled, voteless, unavailable: as it said last."""
+    """A node as the coordinator sees it.
+
+    age_s: The time since its last response, or None if it has never responded.
+    problem: Why the node is not up to date, or "" if it is.
+    settled, voteless, unavailable: The values from its last NodeState.
+    """
 
     name: str
     ip: str
@@ -62,7 +71,7 @@ class NodeFact:
     unavailable: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the node as JSON values."""
         return {
             "name": self.name,
             "ip": self.ip,
@@ -77,9 +86,14 @@ class NodeFact:
 
 @dataclass(frozen=True, slots=True)
 class ClusterFacts:
-    """holder: its name. version: of the rings every node should have; digests: of those. age_s: since the holder said
-    so. foreign: sentences about rings on the holder that its builders have not made. steps: what the next step of a
-    change waits for, "" when there is none."""
+    """The coordinator's view of the cluster.
+
+    holder: The coordinator's name.
+    version, digests: The version and digests of the rings that every node should have.
+    foreign: Messages about rings on the coordinator that its builders did not produce.
+    age_s: The time since the coordinator sent this view.
+    steps: What the next step of a change is waiting for, or "" if there is no next step.
+    """
 
     holder: str
     version: int
@@ -90,7 +104,7 @@ class ClusterFacts:
     steps: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the view as JSON values."""
         return {
             "holder": self.holder,
             "rings": RingState(self.version, self.digests).to_json(),
@@ -103,7 +117,7 @@ class ClusterFacts:
 
 @dataclass(frozen=True, slots=True)
 class Push:
-    """What a node lacks. problem: what it has that must not be replaced."""
+    """The files to push to a node. `problem` describes files on the node that must not be replaced."""
 
     members: bool
     rings: bool
@@ -111,7 +125,10 @@ class Push:
 
 
 def lacking(name: str, own: Stamp, rings: RingState, theirs: NodeState, *, is_forced: bool = False) -> Push:
-    """What to send to a node. own, rings: the holder's. A file that came there by hand stays, unless is_forced."""
+    """Decides what to push to a node, given the coordinator's members version (`own`) and `rings`.
+
+    A ring that was copied to the node by hand is kept, unless `is_forced` is true.
+    """
     different = sorted(ring for ring, digest in rings.digests.items() if theirs.rings.digests.get(ring) != digest)
     foreign = [ring for ring in different if ring in theirs.rings.foreign]
     has_older_members = theirs.members < own
@@ -134,7 +151,11 @@ def node_state_of(fields: Fields) -> NodeState:
     match fields.plain().get("members"):
         case [int() as term, int() as version]:
             rings = state_of(fields.object("rings"))
-            holder, settled, voteless = fields.text("holder", 16), _said(fields, "settled"), _said(fields, "voteless")
+            holder, settled, voteless = (
+                fields.text("holder", 16),
+                _optional_number(fields, "settled"),
+                _optional_number(fields, "voteless"),
+            )
             return NodeState(
                 (term, version), holder, rings, settled, _key_stamp(fields), voteless, _unavailable(fields)
             )
@@ -165,13 +186,13 @@ def facts_body(facts: ClusterFacts) -> bytes:
 
 
 def aged(facts: ClusterFacts, seconds: float) -> ClusterFacts:
-    """The same, so much later."""
+    """Returns the same view with all ages increased by `seconds`."""
     nodes = (node if node.age_s is None else replace(node, age_s=node.age_s + seconds) for node in facts.nodes)
     return replace(facts, nodes=tuple(nodes), age_s=facts.age_s + seconds)
 
 
 def differing(facts: ClusterFacts) -> Iterable[tuple[str, str]]:
-    """(node, ring) of every ring that is not the holder's."""
+    """Yields (node, ring) for every ring that differs from the coordinator's."""
     return (
         (node.name, ring)
         for node in facts.nodes
@@ -189,14 +210,14 @@ def _node_fact(fields: Fields) -> NodeFact:
         fields.number("age_ms") / 1000 if is_known else None,
         state_of(fields.object("rings")),
         fields.text("problem", 4096),
-        _said(fields, "settled"),
-        _said(fields, "voteless"),
+        _optional_number(fields, "settled"),
+        _optional_number(fields, "voteless"),
         _unavailable(fields),
     )
 
 
 def _unavailable(fields: Fields) -> tuple[str, ...]:
-    """Empty for a node of an older release, which does not report them."""
+    """Parses the unavailable drives. A node of an older release reports none."""
     names = fields.plain().get("unavailable", [])
     if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
         raise BadFields("unavailable: expected a list of drive names")
@@ -204,13 +225,13 @@ def _unavailable(fields: Fields) -> tuple[str, ...]:
 
 
 def _key_stamp(fields: Fields) -> KeyStamp:
-    """The first one of a node of an older release: it knows no other."""
+    """Parses the key version. A node of an older release reports none, and has the original key."""
     match fields.plain().get("key", list(OLDEST)):
         case [int() as generation, int() as phase] if generation >= 0 and phase >= 0:
             return generation, phase
     raise BadFields("state: key: expected a generation and a phase")
 
 
-def _said(fields: Fields, name: str) -> int:
-    """0 of a node of an older release: it does not say."""
+def _optional_number(fields: Fields, name: str) -> int:
+    """Parses a number that older releases do not report, and returns 0 if it is absent."""
     return fields.number(name) if name in fields else 0

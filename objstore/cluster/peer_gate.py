@@ -1,11 +1,12 @@
-"""Who may connect to a storage server: the addresses in the rings and of members, our own, and those that are listed.
+"""The allowlist of addresses that may connect to a storage server.
 
-A storage server believes whoever reaches it (the backend protocol has no authentication), so that its port
-must be reached by the cluster alone. This is asked once per accepted connection, before a byte is read. The address of
-a new node is admitted within a second or two of its ring being there; one that left the rings, not after fifteen.
+The backend protocol has no authentication, so only the cluster must be able to reach a storage server's port. The
+allowlist has the addresses in the rings and in the members file, this machine's own, and those in admit_hosts. A proxy
+on a machine that is in neither file, including a proxy of Swift, must be listed in admit_hosts.
 
-Rings that cannot be read keep the addresses they had. A proxy on a machine outside the rings, a foreign one too, stands
-in admit_hosts.
+The server checks each accepted connection before it reads from it. A new node is allowed within a second or two after
+its ring arrives, and a node that has left the rings is refused after fifteen seconds. If a ring cannot be read, its
+previous addresses stay allowed.
 """
 
 from __future__ import annotations
@@ -28,21 +29,25 @@ from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.netinfo import local_addresses
 
 CHECK_INTERVAL_S = 15.0
-"""Between looks at the ring files, for addresses that are admitted."""
+"""Interval between checks of the ring files while allowed addresses connect."""
 MISS_INTERVAL_S = 1.0
-"""The same for one that is not: it may be a node that has just joined."""
+"""Interval between checks when an unknown address connects, since it may be a node that has just joined."""
 LOG_INTERVAL_S = 60.0
 LOGGED_MAX = 1000
-"""Addresses whose last line is remembered; a scan of a whole network costs no more memory than this."""
+"""Maximum number of refused addresses whose last log line is remembered. It bounds the memory that a network scan
+uses."""
 
 _log = logging.getLogger("objstore.peer_gate")
 
 
 class PeerGate:
-    """One per server process. swift_dir: of the rings. hosts: networks that may connect besides.
+    """The allowlist of one server process.
 
-    own: what this machine's addresses are. later: how to run what reads files once open() has: a server gives it to a
-    thread, for a large ring and a slow resolver would stop the hub. Nothing there logs.
+    swift_dir: The directory of the rings.
+    hosts: Additional networks that may connect.
+    own: Returns this machine's addresses.
+    later: Runs the reloads after open(). A server runs them in a native thread, because a large ring or a slow resolver
+    would block the event loop. A reload does not log.
     """
 
     def __init__(
@@ -63,20 +68,20 @@ class PeerGate:
         self._local: frozenset[str] = frozenset()
         self._admitted: frozenset[str] = frozenset()
         self._checked_s = float("-inf")
-        self._is_looking = False
+        self._is_reloading = False
         self._problems: list[str] = []
         self._logged: dict[str, tuple[float, int]] = {}
 
     def open(self) -> PeerGate:
-        """Read the rings now, not at the first connection."""
+        """Reads the rings now instead of at the first connection."""
         self._checked_s = self._clock.monotonic()
         self._find_own()
-        self._look()
-        self._say_problems()
+        self._reload()
+        self._log_problems()
         return self
 
     def admits(self, peer: str) -> bool:
-        """peer: an address as accept() gives it. One that is turned away is logged, once a minute."""
+        """Returns whether an address from accept() may connect. A refused address is logged at most once a minute."""
         waited_s = self._clock.monotonic() - self._checked_s
         if waited_s >= CHECK_INTERVAL_S:
             self._refresh()
@@ -86,11 +91,11 @@ class PeerGate:
             self._refresh()
             if self._is_admitted(plain_address(peer)):
                 return True
-        self._say_refused(peer)
+        self._log_refusal(peer)
         return False
 
     def addresses(self) -> list[str]:
-        """All that is admitted, for people: addresses and networks."""
+        """Returns all allowed addresses and networks, for display."""
         self.open()
         return [*sorted(self._admitted), *map(str, self._hosts)]
 
@@ -105,11 +110,11 @@ class PeerGate:
 
     def _refresh(self) -> None:
         self._checked_s = self._clock.monotonic()
-        self._say_problems()
-        if not self._is_looking:
-            self._is_looking = True
+        self._log_problems()
+        if not self._is_reloading:
+            self._is_reloading = True
             self._find_own()
-            self._later(self._look)
+            self._later(self._reload)
 
     def _find_own(self) -> None:
         try:
@@ -117,15 +122,15 @@ class PeerGate:
         except OSError as error:
             self._problems.append(f"this machine's addresses: {error}")
 
-    def _look(self) -> None:
-        """Read the files that have changed."""
+    def _reload(self) -> None:
+        """Reads the files that have changed."""
         try:
             self._read_changed()
-        except Exception as error:  # The boundary of a look: nobody waits for it, and the next one tries again.
+        except Exception as error:  # No caller waits for a reload, and the next one tries again.
             self._problems.append(f"{self._swift_dir}: {type(error).__name__} {error}")
         finally:
             self._admitted = self._local.union(*self._by_file.values())
-            self._is_looking = False
+            self._is_reloading = False
 
     def _read_changed(self) -> None:
         sources = [*self._swift_dir.glob(f"*{RING_SUFFIX}"), self._swift_dir / members.FILE_NAME]
@@ -140,11 +145,11 @@ class PeerGate:
             except (RingFileError, MembersError) as error:
                 self._problems.append(str(error))
         for name in self._by_file.keys() - present.keys():
-            # A file that is being replaced by hand may be away for a moment: its nodes stay until it is read again.
+            # A file may be missing briefly while it is replaced by hand, so its addresses stay until it is read again.
             self._signatures.pop(name, None)
 
     def _addresses_in(self, path: Path) -> Iterator[str]:
-        """Of a ring, or of the members file: a node that runs only a proxy is in no ring."""
+        """Yields the addresses in a ring or in the members file. A node that runs only a proxy is in no ring."""
         if path.name.endswith(RING_SUFFIX):
             hosts = ring_hosts(load(path))
         else:
@@ -156,11 +161,11 @@ class PeerGate:
             except (OSError, UnicodeError) as error:
                 self._problems.append(f"{path}: the host name {host!r} cannot be looked up: {error}")
 
-    def _say_problems(self) -> None:
+    def _log_problems(self) -> None:
         while self._problems:
             _log.error("admitting as before: %s", self._problems.pop())
 
-    def _say_refused(self, peer: str) -> None:
+    def _log_refusal(self, peer: str) -> None:
         now = self._clock.monotonic()
         last_s, count = self._logged.pop(peer, (float("-inf"), 0))
         if now - last_s < LOG_INTERVAL_S:
@@ -179,24 +184,28 @@ class PeerGate:
 
 
 def gate_of(server: ServerFile, later: Callable[[Callable[[], None]], object] = lambda look: look()) -> PeerGate | None:
-    """As a server's file wants it; None where everybody may connect, as to a proxy. later: as for PeerGate."""
+    """Returns the allowlist that a server's settings require, or None if any client may connect, as to a proxy.
+
+    PeerAllowlist describes `later`.
+    """
     if server.role in FOR_PEOPLE or server.settings.admit == ADMIT_ALL:
         return None
     return PeerGate(server.swift_dir, server.settings.admit_hosts, later=later)
 
 
 def rsync_gate(swift_dir: Path, servers: Iterable[ServerFile]) -> PeerGate:
-    """Whom a node's rsync daemon admits: the same as its storage servers do, or would with admit = rings."""
+    """Returns the allowlist of a node's rsync daemon, which is the one that its storage servers have with admit =
+    rings."""
     return PeerGate(swift_dir, tuple({network: None for server in servers for network in server.settings.admit_hosts}))
 
 
 def ring_hosts(ring: Ring) -> set[str]:
-    """What a ring's devices are reached by, on both networks."""
+    """Returns the hosts of a ring's devices, on both the storage and the replication network."""
     return {host for device in ring.devices if device is not None for host in (device.ip, device.replication_ip)}
 
 
 def plain_address(peer: str) -> str:
-    """Without a scope, and an IPv4 address that came by an IPv6 socket as itself."""
+    """Removes the scope from an address, and converts an IPv4-mapped IPv6 address to IPv4."""
     bare = peer.partition("%")[0]
     try:
         address = ipaddress.ip_address(bare)
@@ -207,11 +216,14 @@ def plain_address(peer: str) -> str:
 
 
 def _resolved(host: str) -> set[str]:
-    """Raises OSError for a name that nobody knows, UnicodeError for no name at all. Blocks as the resolver does."""
+    """Resolves a host, and blocks for as long as the resolver does.
+
+    Raises OSError for an unknown name and UnicodeError for a malformed one.
+    """
     try:
         return {plain_address(str(ipaddress.ip_address(host)))}
     except ValueError:
-        # Not the socket module's: that one is made green in servers, and this is a native thread.
+        # Servers patch the socket module for green threads, and this code runs in a native thread.
         return {plain_address(str(entry[4][0])) for entry in _socket.getaddrinfo(host, None)}
 
 

@@ -1,10 +1,12 @@
-"""What a change does to one ring: its devices, the steps partitions move in, and why it may be refused. Pure.
+"""The effect of a change on one ring: its devices, the steps in which partitions move, and any refusals.
 
-Called by cluster/holder.py for every ring of a change. The rules, in this order:
-  - no replica that might be the last one is given up: a drive leaves when it is empty, or is known to be dead;
-  - replicas of a partition lie in different failure domains where there are enough: for that, drives take more than
-    their weight (overload) while they have the room; a plan that still brings two together is refused;
-  - one replica of a partition moves per step, and the next step waits for min_part_hours (ring/rebalance.py).
+coordinator.py calls this module, which does no I/O, for every ring that a change affects. The rules, by priority, are:
+
+1. A replica that might be the last one is never given up. A drive leaves only when it is empty or known to be dead.
+2. The replicas of a partition are in different failure domains if there are enough domains. To achieve that, drives
+   take more than their weight (overload) while they have free space. A plan that would still put two replicas into one
+   domain is refused.
+3. Each step moves at most one replica of a partition, and the next step waits for min_part_hours (ring/rebalance.py).
 """
 
 from __future__ import annotations
@@ -23,14 +25,19 @@ from objstore.ring.builder import BuilderError, RingBuilder
 from objstore.runtime.listen import shown
 
 STEPS_SHOWN = 6
-"""A drain takes one for each replica that a partition has on the drives that go: three at the most, mostly."""
+"""Maximum number of steps in a plan. A drain needs one for each replica that a partition has on the drained drives,
+which is usually three at most."""
 _OVERLOAD_GRAIN = 1000
-"""Overloads are rounded up to a tenth of a percent: people read them."""
+"""Overloads are rounded up to a tenth of a percent, because they are shown to users."""
 
 
 @dataclass(frozen=True, slots=True)
 class Placed:
-    """builder: as after the first step. notes: sentences an operator should read before saying yes."""
+    """A planned change of one ring.
+
+    builder: The builder after the first step.
+    notes: Messages that the operator should read before confirming.
+    """
 
     builder: RingBuilder
     moves: RingMoves
@@ -38,8 +45,7 @@ class Placed:
 
 
 def place(ring: str, builder: RingBuilder, change: Change, now_s: int, usage: Usage) -> Placed:
-    """Plan a change of one ring; the builder is left alone. The same arguments give the same table. Raises
-    ChangeRefused."""
+    """Plans a change of one ring without modifying `builder`. The result is deterministic. Raises ChangeRefused."""
     changed = copy.deepcopy(builder)
     try:
         notes = device_changes.make(changed, ring, change, now_s)
@@ -50,8 +56,10 @@ def place(ring: str, builder: RingBuilder, change: Change, now_s: int, usage: Us
 
 @dataclass(frozen=True, slots=True)
 class _Trial:
-    """A change of one ring, to be placed by weight alone or with replicas kept apart at the cost of weight. before, and
-    changed, which has the new devices and the old table, are left alone."""
+    """A change of one ring, which can be placed by weight alone or with overload to keep replicas apart.
+
+    `changed` has the new devices and the old partition table. Neither it nor `before` is modified.
+    """
 
     ring: str
     before: RingBuilder
@@ -61,8 +69,10 @@ class _Trial:
     usage: Usage
 
     def best(self, *, is_growing: bool) -> Placed:
-        """By weight, unless that brings replicas together. New drives are the occasion to part those that are together
-        already; other changes move no more than they must."""
+        """Places by weight, unless that would put replicas into the same failure domain.
+
+        Adding drives also separates replicas that share a domain already. Other changes move no more than they must.
+        """
         if self._needed_overload() <= self.changed.overload:
             return self._by_weight()
         if is_growing:
@@ -77,8 +87,7 @@ class _Trial:
             return apart
 
     def _needed_overload(self) -> float:
-        """What drives must be let take above their weight, so that no domain needs two replicas while others have
-        none."""
+        """Returns the overload at which no domain needs two replicas of a partition while another has none."""
         return math.ceil(self.changed.plan().required_overload * _OVERLOAD_GRAIN - 1e-6) / _OVERLOAD_GRAIN
 
     def _by_weight(self, *more: str) -> Placed:
@@ -87,15 +96,16 @@ class _Trial:
         )
 
     def _apart(self) -> tuple[Placed, str | None]:
-        """(with the overload that keeps replicas apart, a drive that has no room for it)."""
+        """Returns the placement with the overload that keeps replicas apart, and a message about a drive that lacks the
+        space for it, if there is one."""
         builder, overload = copy.deepcopy(self.changed), self._needed_overload()
         builder.set_overload(overload)
-        said = f"{self.ring} ring: overload becomes {overload:.1%}: replicas of a partition stay in different domains"
-        placed = _placed(self.ring, self.before, builder, self.now_s, self.usage, [*self.notes, said])
+        note = f"{self.ring} ring: overload becomes {overload:.1%}: replicas of a partition stay in different domains"
+        placed = _placed(self.ring, self.before, builder, self.now_s, self.usage, [*self.notes, note])
         return placed, next(_overfilled(placed.moves, self.usage), None)
 
     def _together(self, full: str) -> Placed:
-        """By weight, for want of room."""
+        """Places by weight, because there is not enough free space to keep replicas apart."""
         return self._by_weight(
             f"{self.ring} ring: {full}: replicas of some partitions stay together in one domain until there is more"
         )
@@ -108,7 +118,7 @@ def _placed(ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, us
     last = copy.deepcopy(changed)
     found, is_more = _following(last, first, now_s, seed)
     moves = RingMoves(ring, found, is_more, usage.partition_bytes.get(ring), _drive_moves(before, last))
-    together = 0 if is_more else _brought_together(before, last)
+    together = 0 if is_more else _newly_colocated(before, last)
     if together:
         raise ChangeRefused(
             f"{ring} ring: {together} replicas would come together with another of their partition in one failure "
@@ -122,8 +132,8 @@ def _placed(ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, us
 
 
 def _following(builder: RingBuilder, first: Step, now_s: int, seed: str) -> tuple[tuple[Step, ...], bool]:
-    """The first step and those after it, and whether there are more than are shown. builder goes on as if time
-    passed."""
+    """Returns the first and the following steps, and whether there are more than STEPS_SHOWN. Rebalances `builder` as
+    if the time had passed."""
     found = [first]
     while len(found) <= STEPS_SHOWN:
         wait_s, moved = _next_step(builder, now_s, seed)
@@ -135,7 +145,10 @@ def _following(builder: RingBuilder, first: Step, now_s: int, seed: str) -> tupl
 
 
 def _next_step(builder: RingBuilder, now_s: int, seed: str) -> tuple[int, int]:
-    """(seconds to wait, replicas moved then). What shares a host with another replica need not wait: try at once."""
+    """Returns the seconds to wait and the number of replicas that move then.
+
+    A replica that shares a host with another need not wait, so a rebalance without delay is tried first.
+    """
     for wait_s in sorted({0, builder.seconds_until_moves(now_s)}):
         report = builder.rebalance(now_s=now_s + wait_s, seed=seed)
         if report.changed_partitions:
@@ -143,7 +156,7 @@ def _next_step(builder: RingBuilder, now_s: int, seed: str) -> tuple[int, int]:
     return 0, 0
 
 
-# Numbers
+# Measurements
 
 
 def _drive_moves(before: RingBuilder, after: RingBuilder) -> tuple[DriveMoves, ...]:
@@ -162,22 +175,25 @@ def _drive_moves(before: RingBuilder, after: RingBuilder) -> tuple[DriveMoves, .
 
 
 def _overfilled(moves: RingMoves, usage: Usage) -> Iterator[str]:
-    """Drives that would get more than there is room for, as far as that is known."""
+    """Yields a message for each drive that would receive more than its free space, where that is known."""
     for drive in moves.drives:
-        room = usage.room.get((drive.ip, drive.port, drive.device))
-        coming = (drive.gains - drive.gives) * (moves.partition_bytes or 0)
-        if room is not None and coming > room:
+        free_bytes = usage.room.get((drive.ip, drive.port, drive.device))
+        incoming_bytes = (drive.gains - drive.gives) * (moves.partition_bytes or 0)
+        if free_bytes is not None and incoming_bytes > free_bytes:
             where = f"{shown((drive.ip, drive.port))}/{drive.device}"
-            yield f"{where} would get {coming} bytes more and has room for {room}"
+            yield f"{where} would get {incoming_bytes} bytes more and has room for {free_bytes}"
 
 
 def _places(builder: RingBuilder) -> dict[int, Place]:
     return {device.id: (device.ip, device.port, device.device) for device in builder.live_devices()}
 
 
-def _brought_together(before: RingBuilder, after: RingBuilder) -> int:
-    """Replicas that share a domain with another of their partition more than before, though other domains of that kind
-    (regions, zones, hosts, drives) have room for them; at the worst of the kinds."""
+def _newly_colocated(before: RingBuilder, after: RingBuilder) -> int:
+    """Counts the additional replicas that share a failure domain with another replica of their partition, although
+    other domains could take them.
+
+    Returns the highest count among regions, zones, hosts and drives.
+    """
     together, still = _together(before), _together(after)
     plan, excess = after.plan(), Counter[int]()
     for number, tier in enumerate(plan.names):
@@ -187,7 +203,8 @@ def _brought_together(before: RingBuilder, after: RingBuilder) -> int:
 
 
 def _together(builder: RingBuilder) -> Counter[int]:
-    """Level (1 region … 4 drive) → replicas that are not the only one of their partition in their domain."""
+    """Counts the replicas that share a domain with another replica of their partition, by level (1 region to 4
+    drive)."""
     found = Counter[int]()
     if builder.rows is not None and any(device.weight > 0 for device in builder.live_devices()):
         builder.recalculate_dispersion()
@@ -197,5 +214,5 @@ def _together(builder: RingBuilder) -> Counter[int]:
 
 
 def _beyond(histogram: Sequence[int], most: int) -> int:
-    """histogram[n]: partitions with n replicas."""
+    """Counts the replicas above `most` per partition. histogram[n] is the number of partitions with n replicas."""
     return sum((n - most) * count for n, count in enumerate(histogram) if n > most)

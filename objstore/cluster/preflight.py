@@ -1,7 +1,7 @@
-"""What must hold before a cluster directory is started; each thing that does not is one line for a human.
+"""Checks that run before a cluster directory is started. Each problem is one line for the user.
 
-Besides the settings: rings can be read and are of this cluster, and the hash secrets are those the data was written
-with (with others every path is wrong, and the cluster looks empty).
+The rings must be readable and belong to this cluster, and the hash secrets must be those with which the data was
+written. With other secrets every path would be wrong, and the cluster would appear empty.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ from objstore.wire.identity import cluster_id
 
 
 def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
-    """Rings that are missing, damaged, of a future version, or of other machines."""
+    """Yields a problem for each ring that is missing, damaged, of a newer format, or names none of the local
+    servers."""
     for name, role in _rings(cluster):
         path = cluster.swift_dir / f"{name}.ring.gz"
         try:
@@ -40,10 +41,11 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
 
 
 def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
-    """Some drive was written with other hash secrets, and none with these.
+    """Yields a problem if some drive was written with other hash secrets and none with these.
 
-    One drive that matches shows that swift.conf is right. A foreign drive beside it does not prevent the start: its
-    servers refuse it, and status names it."""
+    One matching drive shows that swift.conf is right. A foreign drive beside it does not prevent the start, because its
+    servers refuse it and status reports it.
+    """
     mismatch = ""
     for drive in sorted({path for server in servers if server.role not in FOR_PEOPLE for path in drive_paths(server)}):
         try:
@@ -61,7 +63,7 @@ def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str
 
 
 def _evidence(drive: Path, cluster: Cluster) -> Iterator[tuple[Path, bool]]:
-    """(file, whether it was written with these secrets)."""
+    """Yields a drive's labels and sampled files, each with whether it was written with this cluster's secrets."""
     for ring_name, label in read_labels(drive).items():
         yield drive / LABELS / ring_name, label.cluster == cluster_id(cluster.secrets)
     yield from sampled(drive, cluster.secrets)

@@ -1,8 +1,8 @@
 """Nodes of a single-machine cluster that `objstore node remove` has taken out of the rings.
 
-Their configuration and data stay where they are, and DIR/etc/<node>/removed marks them. A marked node is neither
-started nor reported. The mark counts only while no ring names the node, so adding a drive brings the node back. A node
-without the mark is started even if it has no drives: it may be waiting for its first one.
+Their configuration and data stay in place, and the file DIR/etc/<node>/removed marks them. A marked node is neither
+started nor reported. The marker applies only while no ring names the node, so adding a drive brings the node back. A
+node without the marker is started even if it has no drives, because it may be waiting for its first one.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def unmark(directory: ClusterDirectory, node: str, fs: Fs) -> None:
 
 
 def ring_addresses(directory: ClusterDirectory) -> set[Address] | None:
-    """The addresses of all devices in all rings; None if a ring cannot be read."""
+    """Returns the addresses of all devices in all rings, or None if a ring cannot be read."""
     try:
         rings = [load(path) for path in directory.etc.glob("*.ring.gz")]
     except RingFileError:

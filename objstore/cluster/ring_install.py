@@ -1,11 +1,10 @@
-"""The rings of one node: what state they are in, and how new ones from the holder take their place.
+"""The ring files of one node: their state, and the installation of new rings from the coordinator.
 
-Installing writes every file beside its place, then says in DIR/etc/rings.next.json what is coming, renames, and writes
-rings.json last. Whatever moment a crash comes at, each ring file is an old one or a new one, whole; and because both
-sets are known, none of them is taken for one that a person has put there. Running servers follow the files
-(ring/reload.py).
+An installation writes each ring to a temporary file, records the new set in DIR/etc/rings.next.json, renames the files,
+and writes rings.json last. After a crash at any point, each ring file is a complete old or new ring. Both sets are on
+record, so neither is mistaken for a manual copy. Running servers reload the files (ring/reload.py).
 
-A file that neither set knows was copied there by hand: it is reported, and replaced only when somebody asks for that.
+A file that belongs to neither set was copied there by hand. It is reported, and replaced only by a forced push.
 """
 
 from __future__ import annotations
@@ -40,33 +39,37 @@ _RINGS_MAX = 200
 
 
 class RingsRefused(DomainError):
-    """Rings are not installed; what is here stays."""
+    """Rings were not installed. The existing files are unchanged."""
 
 
 class OlderRings(RingsRefused):
-    """What came is not newer than what is here."""
+    """The received rings are not newer than the installed ones."""
 
 
 class ForeignRings(RingsRefused):
-    """Somebody has put other rings here by hand."""
+    """Different rings were copied to this node by hand."""
 
 
 @dataclass(frozen=True, slots=True)
 class RingState:
-    """version: of the rings that were installed last, 0 before. digests: ring file → SHA-256 of what lies there, "" for
-    a file that is missing or no ring. foreign: those of a file that nobody installed."""
+    """The state of a node's ring files.
+
+    version: The version that was installed last, or 0 before the first installation.
+    digests: The SHA-256 of each ring file, or "" for a file that is missing or invalid.
+    foreign: The files that no installation wrote.
+    """
 
     version: int
     digests: Mapping[str, str]
     foreign: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the state as JSON values."""
         return {"version": self.version, "digests": dict(self.digests), "foreign": list(self.foreign)}
 
 
 def state_of(fields: Fields) -> RingState:
-    """The inverse of to_json(), of what a peer said. Raises BadFields."""
+    """Parses the output of to_json() from a peer. Raises BadFields."""
     digests = fields.object("digests")
     found = {}
     for name in digests.names(_RINGS_MAX):
@@ -78,7 +81,7 @@ def state_of(fields: Fields) -> RingState:
 
 
 class InstalledRings:
-    """The ring files of a DIR/etc. Blocks on the disk; digests are remembered until a file changes."""
+    """The ring files in DIR/etc. The methods block on disk I/O. Digests are cached until a file changes."""
 
     def __init__(self, etc: Path, fs: Fs) -> None:
         self._etc = etc
@@ -87,16 +90,16 @@ class InstalledRings:
 
     def state(self) -> RingState:
         """Raises OSError."""
-        manifest, coming = self._manifests()
+        manifest, incoming = self._manifests()
         present = {path.name for path in self._etc.glob(f"*{RING_SUFFIX}") if is_ring_name(path.name)}
         digests = {name: self._digest(name) for name in sorted(present | set(manifest.rings))}
-        known = {name: {manifest.rings.get(name), coming.rings.get(name), ""} for name in digests}
-        # Without any manifest nothing was ever installed: what is there is the operator's.
+        known = {name: {manifest.rings.get(name), incoming.rings.get(name), ""} for name in digests}
+        # Without a manifest nothing was ever installed, so every ring file is the operator's.
         foreign = [name for name, digest in digests.items() if digest not in known[name]]
         return RingState(manifest.version, digests, tuple(foreign))
 
     def ring_set(self) -> RingSet:
-        """What was installed last. Raises RingsRefused when that is not what lies here, OSError."""
+        """Returns the rings that were installed last. Raises RingsRefused if the files differ from them, or OSError."""
         with self._fs.lock(str(self._etc / _LOCK), _LOCK_S):
             manifest, _ = self._manifests()
             files = {name: (digest, (self._etc / name).read_bytes()) for name, digest in manifest.rings.items()}
@@ -106,17 +109,20 @@ class InstalledRings:
         return RingSet(manifest.version, files)
 
     def install(self, rings: RingSet, *, is_forced: bool = False) -> bool:
-        """Put checked rings (ring_pack.unpacked) in place; False when they were there already. is_forced: also instead
-        of files that came by hand. Raises OlderRings, ForeignRings, OSError; then the files are what they were."""
+        """Installs rings that ring_pack.unpacked() has validated. Returns False if they were installed already.
+
+        With `is_forced`, they also replace files that were copied by hand. Raises OlderRings or ForeignRings without
+        changing any file, or OSError.
+        """
         with self._fs.lock(str(self._etc / _LOCK), _LOCK_S):
             state = self.state()
-            wanted = {name: digest for name, (digest, _) in rings.files.items()}
-            is_whole = all(state.digests.get(name) == digest for name, digest in wanted.items())
+            expected = {name: digest for name, (digest, _) in rings.files.items()}
+            is_whole = all(state.digests.get(name) == digest for name, digest in expected.items())
             if rings.version < state.version:
                 raise OlderRings(f"rings of version {rings.version} are older than those here, {state.version}")
-            if rings.version == state.version and self._manifests()[0].rings != wanted:
+            if rings.version == state.version and self._manifests()[0].rings != expected:
                 raise OlderRings(f"other rings of the same version, {rings.version}, are here already")
-            foreign = [name for name in state.foreign if name in wanted and state.digests[name] != wanted[name]]
+            foreign = [name for name in state.foreign if name in expected and state.digests[name] != expected[name]]
             if foreign and not is_forced:
                 raise ForeignRings(
                     f"{', '.join(foreign)} was put here by hand and stays; to have it replaced: objstore ring push DIR"
@@ -130,25 +136,26 @@ class InstalledRings:
         etc, fs = str(self._etc), self._fs
         written: list[tuple[str, str]] = []
         try:
-            # 1. Everything that may fail for lack of space, before the first name changes.
+            # 1. Write everything that can fail for lack of space before the first rename.
             for name, (_, data) in rings.files.items():
-                written.append((self._beside(name, data), name))
+                written.append((self._write_temporary(name, data), name))
             manifest = rings.manifest().to_bytes()
             fs.replace_file(f"{etc}/{_NEXT}", manifest, FILE_MODE)
-            # 2. The names. A crash in between is mended by the next push, which finds nothing foreign.
+            # 2. Rename the files. After a crash here, the next push finds no foreign file and completes the
+            #    installation.
             while written:
                 temporary, name = written[0]
                 fs.rename(temporary, f"{etc}/{name}")
                 del written[0]
             fs.sync_directory(etc)
-            # 3. What they are together.
+            # 3. Record the new set in the manifest.
             fs.replace_file(f"{etc}/{MANIFEST}", manifest, FILE_MODE)
             fs.unlink(f"{etc}/{_NEXT}")
         finally:
             for temporary, _ in written:
                 fs.unlink(temporary)
 
-    def _beside(self, name: str, data: bytes) -> str:
+    def _write_temporary(self, name: str, data: bytes) -> str:
         fd, temporary = self._fs.open_temporary(str(self._etc), prefix=f".{name}.")
         try:
             os.fchmod(fd, FILE_MODE)
@@ -162,17 +169,18 @@ class InstalledRings:
         return temporary
 
     def _manifests(self) -> tuple[Manifest, Manifest]:
-        """(installed, coming). One that is damaged is none: the next push then finds foreign files, and says so."""
+        """Returns the installed and the incoming manifest. A damaged manifest counts as empty, so the next push reports
+        the ring files as foreign."""
         try:
             installed = read_manifest(self._etc, self._fs) or Manifest()
         except InvalidManifest:
             installed = Manifest()
         try:
             data = self._fs.content(str(self._etc / _NEXT))
-            coming = Manifest() if data is None else parsed_manifest(data, _NEXT)
+            incoming = Manifest() if data is None else parsed_manifest(data, _NEXT)
         except InvalidManifest:
-            coming = Manifest()
-        return installed, coming
+            incoming = Manifest()
+        return installed, incoming
 
     def _digest(self, name: str) -> str:
         path = self._etc / name

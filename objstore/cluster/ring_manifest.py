@@ -1,12 +1,15 @@
-"""DIR/etc/rings.json: which rings belong together, by version and digest; and a set of rings on its way to a node.
+"""The manifest DIR/etc/rings.json, which records the version and digests of a set of rings.
 
     {"version": 7, "rings": {"object.ring.gz": "<sha256>"}, "builders": {"object.builder": "<sha256>"},
      "has_more": true, "is_paused": true, "is_moving": true}
 
-version counts the changes of all rings together: it only ever grows, and a node never takes an older set for a newer
-one. The file is written last, so that rings it names are there. The rest only on the node that holds the builders:
-their digests; has_more, while a change that was asked for has further steps; is_paused, while none of those follows by
-itself; is_moving, while a ring lists moving replicas (ring/moves.py).
+One version counts the changes of all rings. It only increases, and a node never replaces a set with an older one. The
+manifest is written last, so the rings that it names exist. The other fields are present only on the coordinator:
+
+builders: The digests of the builders.
+has_more: The last change has further steps.
+is_paused: Those steps do not follow automatically.
+is_moving: A ring lists moving replicas (ring/moves.py).
 """
 
 from __future__ import annotations
@@ -34,12 +37,12 @@ _DIGEST = re.compile(r"[0-9a-f]{64}")
 
 
 class InvalidManifest(DomainError):
-    """A manifest that cannot be used. One line: where, and what is wrong."""
+    """A manifest cannot be used. The message is one line with the location and the problem."""
 
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """rings, builders: file name → SHA-256 in hex. has_more, is_paused, is_moving: see above."""
+    """The content of rings.json. `rings` and `builders` map file names to hexadecimal SHA-256 digests."""
 
     version: int = 0
     rings: Mapping[str, str] = field(default_factory=dict)
@@ -60,18 +63,18 @@ class Manifest:
 
 @dataclass(frozen=True, slots=True)
 class RingSet:
-    """The rings of one version, whole. files: file name → (SHA-256 in hex, bytes)."""
+    """The complete rings of one version. `files` maps each file name to its hexadecimal SHA-256 and its content."""
 
     version: int
     files: Mapping[str, tuple[str, bytes]]
 
     def manifest(self) -> Manifest:
-        """As a node without builders keeps it."""
+        """Returns the manifest that a node without builders stores."""
         return Manifest(self.version, {name: digest for name, (digest, _) in self.files.items()})
 
 
 def parsed_manifest(data: bytes, where: str) -> Manifest:
-    """Raises InvalidManifest, which begins with `where`."""
+    """Parses a manifest. Raises InvalidManifest with a message that begins with `where`."""
     try:
         value = json.loads(data)
     except (ValueError, RecursionError):
@@ -87,7 +90,7 @@ def parsed_manifest(data: bytes, where: str) -> Manifest:
 
 
 def read_manifest(etc: Path, fs: Fs) -> Manifest | None:
-    """None when there is none. Raises InvalidManifest, OSError."""
+    """Reads a directory's manifest, or returns None if there is none. Raises InvalidManifest or OSError."""
     path = etc / FILE_NAME
     data = fs.content(str(path))
     if data is None:
@@ -98,7 +101,7 @@ def read_manifest(etc: Path, fs: Fs) -> Manifest | None:
 
 
 def is_ring_name(name: str) -> bool:
-    """Whether a file of that name may be a ring: nothing else is taken from a peer."""
+    """Returns whether this is a valid name for a ring file. No other name is accepted from a peer."""
     return _RING_NAME.fullmatch(name) is not None
 
 

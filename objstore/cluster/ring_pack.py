@@ -1,9 +1,9 @@
-"""Rings on their way from the holder to a node: one line of JSON, then the bytes of the files, one after the other.
+"""The wire format of a set of rings: one line of JSON, followed by the concatenated ring files.
 
     {"term": 1, "version": 7, "files": [{"name": "object.ring.gz", "size": 812, "sha256": …}, …]} LF bytes bytes …
 
-unpacked() believes nothing: names are those of rings and stay in their directory, sizes are bounded and add up, every
-digest is right and every file is a ring that can be read.
+unpacked() validates everything. Names must be ring names without a directory, sizes must be bounded and add up, digests
+must match, and every file must be a readable ring.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from objstore.ring.fileformat import read
 from objstore.ring.model import InvalidRing
 
 BYTES_MAX = 256 << 20
-"""Of all rings together, as files: some hundred policies of 2^20 partitions."""
+"""Maximum total size of the ring files. It allows a few hundred policies of 2^20 partitions."""
 _HEAD_MAX = 1 << 16
 _FILES_MAX = 200
 
 
 class BadRings(BadRequest):
-    """Rings that must not be installed. Says which, and why."""
+    """The received rings must not be installed. The message names the ring and the reason."""
 
 
 def packed(rings: RingSet, term: int) -> bytes:
-    """term: of the members file of whoever sends them."""
+    """Encodes a set of rings. `term` is the term in the sender's members file."""
     files = [
         {"name": name, "size": len(data), "sha256": digest} for name, (digest, data) in sorted(rings.files.items())
     ]
@@ -38,7 +38,7 @@ def packed(rings: RingSet, term: int) -> bytes:
 
 
 def unpacked(data: bytes) -> tuple[int, RingSet]:
-    """(term, rings). Raises BadRings."""
+    """Decodes and validates the output of packed(), and returns the term and the rings. Raises BadRings."""
     head, newline, _ = data[:_HEAD_MAX].partition(b"\n")
     if not newline:
         raise BadRings("rings: expected a line of JSON in front of them")

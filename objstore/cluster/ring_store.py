@@ -1,13 +1,13 @@
-"""The files of the node that holds the rings, and how a change of several of them is one change.
+"""The coordinator's builder and ring files, and atomic changes to several of them.
 
-    DIR/etc/*.builder, *.ring.gz   as objstore-ring-builder writes them
-    DIR/etc/rings.json             version and digests of what belongs together (cluster/ring_manifest.py)
-    DIR/etc/.rings.next/           a change being written: of no meaning, removed at the next look
-    DIR/etc/.rings.pending/        a change that is decided: its files are moved into place, rings.json last
+    DIR/etc/*.builder, *.ring.gz   the same files that objstore-ring-builder writes
+    DIR/etc/rings.json             their version and digests (cluster/state/ring_manifest.py)
+    DIR/etc/.rings.next/           an uncommitted change, which the next access discards
+    DIR/etc/.rings.pending/        a committed change, whose files are moved into place, rings.json last
 
-A change is decided by one rename, from .rings.next to .rings.pending; a crash after it is repaired by moving what is
-left, a crash before it leaves everything as it was. All rings of a change therefore change together, and a ring that
-is in place belongs to the builder beside it. Used by cluster/holder.py, under its lock.
+Renaming .rings.next to .rings.pending commits a change. A crash before the rename changes nothing, and recovery from a
+later crash moves the remaining files. All rings of a change therefore change together, and an installed ring matches
+the builder beside it. coordinator.py calls this module under its lock.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _BACKUPS = "backups"
 
 
 class RingStore:
-    """Rings and builders by name: account, container, object, object-1 …"""
+    """The rings and builders of a directory, by name: account, container, object, object-1 and so on."""
 
     def __init__(self, etc: Path, fs: Fs) -> None:
         self.etc = etc
@@ -70,7 +70,7 @@ class RingStore:
         return load(self.ring_path(name))
 
     def moves(self, name: str) -> Mapping[int, Move]:
-        """The moving replicas of a ring; none where it cannot be read."""
+        """Returns the moving replicas of a ring, or none if the ring cannot be read."""
         ring = self._usable_ring(name)
         return {} if ring is None else ring.moves
 
@@ -81,7 +81,7 @@ class RingStore:
             return None
 
     def signatures(self) -> tuple[object, ...]:
-        """Changes whenever a file does."""
+        """Returns a value that changes whenever one of the files changes."""
         names = [
             FILE_NAME,
             *(name + suffix for suffix in (RING_SUFFIX, BUILDER_SUFFIX) for name in self._names(suffix)),
@@ -89,20 +89,23 @@ class RingStore:
         return tuple((name, _signature(self.etc / name)) for name in names)
 
     def ring_set(self, manifest: Manifest) -> RingSet:
-        """The files of a manifest, which must be in place."""
+        """Reads the rings of a manifest, which must be installed."""
         files = {name: (digest, (self.etc / name).read_bytes()) for name, digest in manifest.rings.items()}
         return RingSet(manifest.version, files)
 
     def foreign_names(self, manifest: Manifest) -> list[str]:
-        """Rings that are neither of the manifest nor what the builder beside them could have written."""
+        """Returns the rings that neither match the manifest nor could have been written by the builder beside them."""
         known, digests = manifest.rings, self._digests(RING_SUFFIX)
         return [
             name for name in self.ring_names() if not (self._is_known(name, known, digests) or self.is_of_builder(name))
         ]
 
     def is_of_builder(self, name: str) -> bool:
-        """Whether a ring has the table of the builder beside it, whose devices may have changed since, but not all of
-        them: rings of other servers may have the same table. Raises RingFileError, BuilderFileError."""
+        """Returns whether a ring has the same partition table as the builder beside it.
+
+        The builder's devices may have changed since, but at least one must match, because a ring of other servers can
+        have the same table. Raises RingFileError or BuilderFileError.
+        """
         if not self.builder_path(name).exists():
             return False
         ring, builder = self.ring(name), self.builder(name)
@@ -124,8 +127,10 @@ class RingStore:
     # Writing
 
     def taken_over(self) -> Manifest:
-        """The manifest, made anew under the next version when the files are no longer those it names: somebody has
-        worked by hand. A ring that is missing is written from its builder; a foreign one is left out and alone."""
+        """Returns the manifest, after adopting any manual changes to the files under the next version.
+
+        A missing ring is written from its builder. A foreign ring is neither adopted nor changed.
+        """
         found = read_manifest(self.etc, self._fs)
         known = found or Manifest()
         foreign = {f"{name}{RING_SUFFIX}" for name in self.foreign_names(known)}
@@ -140,7 +145,8 @@ class RingStore:
         )
         if found is not None and not missing and present == known:
             if not found.is_moving and any(self.moves(name) for name in self.ring_names()):
-                # The manifest came without the flag: from a hand-over, or from a holder of an earlier release.
+                # The manifest lacks the flag, because it came from a handover or from a coordinator of an earlier
+                # release.
                 found = replace(found, is_moving=True)
                 self.mark(found)
             return found
@@ -154,11 +160,13 @@ class RingStore:
         has_more: bool = False,
         arrived: Collection[str] = (),
     ) -> Manifest:
-        """Write builders, their rings, and the manifest that follows this one: all or none of it. Returns that. Each
-        ring lists the replicas that it moves, and those that were still moving.
+        """Atomically writes builders, their rings and the next manifest, and returns that manifest.
 
-        has_more: there are further steps of what was asked for.
-        arrived: names of the rings whose earlier moves are complete; these rings need no builder."""
+        Each ring lists the replicas that it moves and those that were still moving.
+
+        has_more: Whether the change has further steps.
+        arrived: The names of the rings whose earlier moves are complete. These rings need no builder.
+        """
         draft = self.etc / _NEXT
         self._remove(draft)
         self._fs.make_directories(str(draft))
@@ -187,29 +195,31 @@ class RingStore:
             is_moving=is_moving,
         )
         self._fs.replace_file(str(draft / FILE_NAME), new.to_bytes(), FILE_MODE)
-        # From this rename on it is decided.
+        # This rename commits the change.
         self._fs.rename(str(draft), str(self.etc / _PENDING))
         self._move_into_place()
         return new
 
     def mark(self, manifest: Manifest) -> None:
-        """Say otherwise what is to follow; the files are those of the manifest before."""
+        """Rewrites the manifest with different flags. It must describe the same files as the previous one."""
         self._fs.replace_file(str(self.etc / FILE_NAME), manifest.to_bytes(), FILE_MODE)
 
     @property
     def is_interrupted(self) -> bool:
-        """Whether a change was decided and is not in place."""
+        """Whether a change has been committed but not yet moved into place."""
         return (self.etc / _PENDING).is_dir()
 
     def recover(self) -> None:
-        """Repair what a crash left: before anything else is read."""
+        """Completes or discards a change that a crash interrupted. Call this before reading anything else."""
         if self.is_interrupted:
             self._move_into_place()
         self._remove(self.etc / _NEXT)
 
     def rebuilt(self, builders: Mapping[str, RingBuilder], now_s: int) -> Manifest:
-        """Install builders that were made from the rings as they are, after a copy of what they replace went to
-        backups/<unix time>.<name>."""
+        """Installs builders that were recreated from the current rings.
+
+        The builders that they replace are first copied to backups/<unix time>.<name>.
+        """
         known = read_manifest(self.etc, self._fs) or Manifest()
         for name in builders:
             if self.builder_path(name).exists():
@@ -224,27 +234,27 @@ class RingStore:
         return list(self._digests(RING_SUFFIX).items())
 
     def _without_ring(self) -> dict[str, RingBuilder]:
-        """Builders that have been rebalanced and whose ring is not there."""
+        """Returns the builders that have been rebalanced but have no ring file."""
         names = [name for name in self.builder_names() if not self.ring_path(name).exists()]
         return {name: builder for name in names if (builder := self.builder(name)).rows is not None}
 
     def _write(self, directory: Path, name: str, ring: Ring) -> None:
-        # The oldest format that can hold the ring, so that every release reads it.
+        # Use the oldest format that can hold the ring, so that every release can read it.
         format_version, id_bytes = (1, 2) if len(ring.devices) <= TWO_BYTE_IDS else (2, 4)
         path = directory / f"{name}{RING_SUFFIX}"
         save(ring, path, format_version, id_bytes=id_bytes, fs=self._fs)
 
     def _move_into_place(self) -> None:
-        # Decided, before the first file that was in place is gone.
+        # Make the commit durable before the first installed file is replaced.
         self._fs.sync_directory(str(self.etc))
         pending = self.etc / _PENDING
         for name in sorted(os.listdir(pending), key=_order):
             if name == FILE_NAME:
-                # Every file it names is in place, also after a power cut, before it says so.
+                # The files must be durably in place before the manifest names them.
                 self._fs.sync_directory(str(self.etc))
             self._fs.rename(str(pending / name), str(self.etc / name))
         self._fs.sync_directory(str(self.etc))
-        # With what a file system may have left of a move that the power cut in two: second names of what is in place.
+        # A power cut during a rename can leave second links to the installed files, which are removed here too.
         self._remove(pending)
 
     def _remove(self, directory: Path) -> None:
@@ -259,7 +269,7 @@ def _places(devices: Iterable[Device | None]) -> set[tuple[int, str, int, str]]:
 
 
 def _order(name: str) -> tuple[int, str]:
-    """Builders first: what a ring was made from is there before it is. The manifest last."""
+    """Sorts builders before the rings that are made from them, and the manifest last."""
     return (0 if name.endswith(BUILDER_SUFFIX) else 2 if name == FILE_NAME else 1), name
 
 

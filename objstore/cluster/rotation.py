@@ -1,9 +1,10 @@
-"""The holder replaces the cluster's key: announced to all, signed with by all, then the old one is forgotten by all.
+"""Rotation of the cluster key by the coordinator. All nodes learn the new key, then sign with it, then discard the old
+one.
 
-Each state is taken only when every member has confirmed the one before, durably; a node that does not answer holds it
-up and nothing else; so does, for a minute at most, a machine that has bought the old key and is about to ask with it to
-be a node. Every round of the holder brings nodes the state they lack and goes on when it can, so that a
-rotation that broke off, or whose holder was replaced in the middle, ends by itself.
+Each phase begins only after every member has durably confirmed the previous one. An unresponsive node delays the
+rotation but nothing else. So does, for up to a minute, a joining node that has received the old key and is about to
+request admission with it. Every round distributes the current phase and advances if it can, so a rotation completes
+automatically even after an interruption or a change of coordinator.
 """
 
 from __future__ import annotations
@@ -18,8 +19,14 @@ _log = logging.getLogger("objstore.agent")
 
 
 class Rotation:
-    """Of the holder's agent. on_replaced: called before the old key is forgotten. is_joining: whether who is no member
-    yet still needs that. reported: node id → the stamp of its key as it said last; who never answered is missing."""
+    """The coordinator's side of a key rotation.
+
+    on_replaced: Called before the old key is discarded.
+    is_joining: Returns whether a joining node still needs the old key.
+
+    In the methods, `reported` has the key version that each node last reported, by node id. Nodes that never responded
+    are omitted.
+    """
 
     def __init__(
         self,
@@ -38,15 +45,16 @@ class Rotation:
         return self._keys.current.phase is not Phase.SETTLED
 
     def begin(self, reported: Mapping[str, KeyStamp]) -> None:
-        """With a new key, unless one is under way already. Raises OSError; then nothing has changed."""
+        """Starts a rotation to a new key, unless one is in progress. Raises OSError without changing anything."""
         if not self.is_under_way:
-            # Later than anything a holder that was lost may have begun.
+            # Choose a generation after any that a lost coordinator may have started.
             generation = max([self._keys.current.stamp, *reported.values(), OLDEST])[0] + 1
             self._keys.adopt(self._keys.current.announcing(new_key(), generation))
             _log.info("cluster key: generation=%d announced", generation)
 
     def go_on(self, members: Members, reported: Mapping[str, KeyStamp]) -> bool:
-        """To the next state if all have confirmed this one; whether it is another now. Raises OSError."""
+        """Enters the next phase if all nodes have confirmed the current one, and returns whether it did. Raises
+        OSError."""
         if not self.is_under_way or self.lagging(members, reported):
             return False
         following = self._keys.current.following()
@@ -60,7 +68,7 @@ class Rotation:
         return True
 
     def lagging(self, members: Members, reported: Mapping[str, KeyStamp]) -> list[str]:
-        """Names of nodes that have not confirmed the state as it is."""
+        """Returns the names of the nodes that have not confirmed the current phase."""
         stamp = self._keys.current.stamp
         others = [node for node in members.nodes if node.id != self._own_id]
         return [node.name for node in others if reported.get(node.id, (-1, 0)) < stamp]

@@ -1,14 +1,15 @@
-"""rsyncd.conf: which directories of a node other nodes' replicators may bring files into, and nothing else.
+"""Generation of rsyncd.conf, which limits the directories that other nodes' replicators may write to.
 
-    [object_6200]       the object server at port 6200: its devices' objects and objects-N directories
-    [container_6201]    the container server: its devices' tmp directories, where databases arrive
-    [account_6202]      the account server, likewise
+    [object_6200]       the object server at port 6200: the objects and objects-N directories of its drives
+    [container_6201]    the container server: the tmp directories of its drives, where databases arrive
+    [account_6202]      the account server: the same
 
-Modules can be written to, but not read or listed; nothing can be deleted or overwritten in place; symbolic links that
-somebody sends are made harmless. `objstore up` writes the file anew at every start and runs one rsync daemon on
-loopback for all nodes of a directory; on a machine of its own rsync is the system's service (etc/rsyncd.conf-sample).
-Before each transfer that daemon runs CHECK_SCRIPT, which compares the sender's cluster and the drive's label.
-See doc/formats/replication.md. Source: rsyncd.conf(5).
+Modules are writable, but cannot be read or listed. Nothing can be deleted or overwritten in place, and received
+symbolic links are munged. `objstore up` rewrites the file at every start, and runs one rsync daemon on loopback for all
+nodes of a directory. Before each transfer that daemon runs CHECK_SCRIPT, which checks the sender's cluster and the
+drive's label. On a dedicated node, rsync is a system service (etc/rsyncd.conf-sample).
+
+See doc/formats/replication.md and rsyncd.conf(5).
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ refuse "$drive is not labelled as a drive of this server; see objstore status on
 """
 _OURS = re.compile(r"rsync://(?P<ip>127\.0\.0\.1|\{replication_ip\}):(?P<port>[0-9]{1,5})/")
 _FILTERS = {
-    # Nobody brings digests or locks: those are made where they are.
+    # Hashes and lock files are never transferred, because each drive creates its own.
     "object": "- /*/*/*/hashes.* - /*/*/*/.lock* + /*/ + /*/objects/*** + /*/objects-*/*** - *",
     "container": "+ /*/ + /*/tmp/*** - *",
     "account": "+ /*/ + /*/tmp/*** - *",
@@ -85,7 +86,7 @@ filter = {filter}
 
 @dataclass(frozen=True, slots=True)
 class Listening:
-    """Where the rsync daemon of a directory listens."""
+    """The address on which the rsync daemon of a directory listens."""
 
     ip: str
     port: int
@@ -93,8 +94,13 @@ class Listening:
 
 @dataclass(frozen=True, slots=True)
 class Module:
-    """name: in the address. kind: of server, whose files may come. path: the directory that holds the devices.
-    address: of its server; None for a module that is not checked."""
+    """One module of the rsync daemon.
+
+    name: The module's name in URLs.
+    kind: The kind of server whose files it accepts.
+    path: The parent directory of the drives.
+    address: The address of its server, or None if transfers are not checked.
+    """
 
     name: str
     kind: str
@@ -104,16 +110,18 @@ class Module:
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """script: the path of a file with CHECK_SCRIPT. cluster: this cluster's ID."""
+    """The path of a file that contains CHECK_SCRIPT, and this cluster's ID."""
 
     script: str
     cluster: str
 
 
 def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> Listening | None:
-    """What the files of a directory's servers say about it: the loopback port in rsync_module of a replicator; None
-    when none names one, as in directories that are older than this. is_of_several: the directory is one node among
-    others, and where a template has every node's own address, it is this node's."""
+    """Returns the rsync daemon's address, from the rsync_module setting of a replicator.
+
+    Returns None if no replicator names a loopback port, as in directories of older releases. With `is_of_several`, the
+    directory is one node of a multi-node cluster, and a {replication_ip} template stands for this node's address.
+    """
     for server in servers:
         for section, entries in server.ini.sections.items():
             entry = entries.get("rsync_module") if section.endswith("-replicator") else None
@@ -128,7 +136,8 @@ def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> 
 
 
 def modules(servers: Iterable[ServerFile]) -> list[Module]:
-    """One for each storage server, named after its port: nodes of one directory share an address."""
+    """Returns one module for each storage server. Modules are named by port, because the nodes of a directory share an
+    address."""
     found = []
     for server in servers:
         kind = server.role.removesuffix("-server")
@@ -145,8 +154,11 @@ def text(
     others: Iterable[str] = (),
     check: Check | None = None,
 ) -> str:
-    """The file. owner: (uid, gid) that files get when rsync runs as root. others: addresses and networks besides our
-    own that may bring files."""
+    """Returns the text of rsyncd.conf.
+
+    owner: The (uid, gid) of received files when rsync runs as root.
+    others: The addresses and networks that may send files, in addition to the daemon's own address.
+    """
     parts = [
         _HEAD.format(
             title="Written by objstore up at every start.",
@@ -163,13 +175,13 @@ def text(
 
 
 def allowed(text: str) -> list[str]:
-    """Whom a daemon with that file admits; [] where it does not say, and admits everybody."""
+    """Returns the `hosts allow` list in the text of an rsyncd.conf. An empty list means that all hosts are allowed."""
     lines = (line.partition("=") for line in text.splitlines())
     return next((value.split() for name, _, value in lines if name.strip() == "hosts allow"), [])
 
 
 def sample() -> str:
-    """etc/rsyncd.conf-sample: for a machine that is one node."""
+    """Returns the text of etc/rsyncd.conf-sample, for a dedicated node."""
     head = _HEAD.format(
         title="rsyncd.conf of a storage node; hosts allow: the addresses of all nodes' replication network.",
         ip="0.0.0.0",
@@ -186,12 +198,12 @@ def _check_line(module: Module, check: Check | None) -> str:
     if check is None or module.address is None:
         return ""
     ip, port = module.address
-    # A shell pattern, in which the brackets of an IPv6 address need escaping.
+    # This is a shell pattern, in which the brackets of an IPv6 address need escaping.
     pattern = f"*:{port}" if ip in ("0.0.0.0", "::") else shown(module.address).replace("[", "[[]")
     return f"pre-xfer exec = {shlex.join(['/bin/sh', check.script, check.cluster, module.kind, pattern])}\n"
 
 
 def _module(module: Module, lock_file: str) -> str:
-    # A lock file of its own: connections are counted per file.
+    # Each module has its own lock file, because rsync counts connections per lock file.
     lock = f"{lock_file}.{module.name}"
     return _MODULE.format(name=module.name, path=module.path, lock=lock, filter=_FILTERS[module.kind])

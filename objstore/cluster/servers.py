@@ -1,7 +1,8 @@
-"""The servers that a cluster directory describes: one ini file each, checked together.
+"""The servers that a cluster directory describes, with one ini file each.
 
-read_servers() is the only way from DIR/etc to what is started; everything wrong in any file comes in one ConfigError.
-glance() is for who only looks: it checks no pipeline, and so imports none of the code that the files name.
+Every server that is started comes from read_servers(), which reports all problems in all files in one ConfigError.
+scan_servers() is for commands that only inspect the cluster. It does not check pipelines, and so imports none of the
+code that the files name.
 """
 
 from __future__ import annotations
@@ -26,8 +27,11 @@ RECON_KEY = "recon_cache_path"
 
 @dataclass(frozen=True, slots=True)
 class ServerFile:
-    """One server: what its file says. role: proxy-server, object-server …; node: its name, or - for the proxy
-    and the browser console."""
+    """The configuration of one server.
+
+    role: proxy-server, object-server and so on.
+    node: The name of its node, or "-" for the proxy and the browser console.
+    """
 
     role: str
     node: str
@@ -49,14 +53,14 @@ class ServerFile:
 
     @property
     def origin(self) -> str:
-        """The setting its address comes from, for messages."""
+        """The file and line of the setting that determines the server's address, for messages."""
         entry = self.ini.defaults.get("bind_port")
         place = f"{entry.file}:{entry.line}" if entry is not None else str(self.ini.path)
         return f"{place}: [DEFAULT] bind_port"
 
 
 def read_server(path: Path, role: str, node: str) -> ServerFile:
-    """One file, checked. Raises ConfigError with everything wrong in it."""
+    """Reads and checks one file. Raises ConfigError with all its problems."""
     ini = read_ini(path)
     found = check(ini)
     settings, _ = _own_settings(ini)
@@ -67,9 +71,11 @@ def read_server(path: Path, role: str, node: str) -> ServerFile:
 
 
 def read_servers(directory: ClusterDirectory) -> list[ServerFile]:
-    """Every server of a cluster directory: storage servers node by node, then the proxy, which lets in the
-    pages of the browser console, and that. Nodes that were removed are left out (removed_nodes.py). Raises
-    ConfigError."""
+    """Returns the servers of a cluster directory: the storage servers node by node, the proxy, and the browser console.
+
+    The proxy's configuration is extended to allow the console's origins. Removed nodes are left out (removed_nodes.py).
+    Raises ConfigError.
+    """
     servers: list[ServerFile] = []
     problems: list[ConfigProblem] = []
     for path, role, node in _files(directory, with_removed=False):
@@ -85,7 +91,7 @@ def read_servers(directory: ClusterDirectory) -> list[ServerFile]:
 
 
 def glance(directory: ClusterDirectory, *, with_removed: bool = False) -> list[ServerFile]:
-    """As read_servers(), for who does not start them: of each file only [DEFAULT] is read. Raises ConfigError."""
+    """Returns the same servers as read_servers(), but checks only [DEFAULT] in each file. Raises ConfigError."""
     servers: list[ServerFile] = []
     problems: list[ConfigProblem] = []
     for path, role, node in _files(directory, with_removed):
@@ -99,16 +105,16 @@ def glance(directory: ClusterDirectory, *, with_removed: bool = False) -> list[S
 
 
 def glance_at(path: Path, role: str, node: str) -> ServerFile:
-    """One file, as glance() reads it. Raises ConfigError."""
+    """Reads one file as scan_servers() does. Raises ConfigError."""
     ini = read_ini(path)
-    settings, wrong = _own_settings(ini)
-    if wrong:
-        raise ConfigError(located(wrong, str(path), DEFAULT))
+    settings, invalid = _own_settings(ini)
+    if invalid:
+        raise ConfigError(located(invalid, str(path), DEFAULT))
     return ServerFile(role, node, ini, settings)
 
 
 def recon_directories(directory: ClusterDirectory) -> dict[str, Path]:
-    """Node to its recon cache, as its object server's file says; where that cannot be read, the usual place."""
+    """Returns each node's recon cache directory, from its object server's file or else the default location."""
     found = {}
     for node in current_nodes(directory):
         found[node] = directory.cache(node)
@@ -122,7 +128,7 @@ def recon_directories(directory: ClusterDirectory) -> dict[str, Path]:
 
 
 def current_nodes(directory: ClusterDirectory) -> list[str]:
-    """The directory's nodes, without those that were removed."""
+    """Returns the directory's nodes, except those that were removed."""
     return [
         node
         for node in directory.node_names()
@@ -131,7 +137,10 @@ def current_nodes(directory: ClusterDirectory) -> list[str]:
 
 
 def is_in_rings(directory: ClusterDirectory, node: str) -> bool:
-    """True also if a ring cannot be read. A server whose file cannot be read has no address that a ring could name."""
+    """Returns whether a ring names one of the node's servers, or True if a ring cannot be read.
+
+    A server whose file cannot be read counts as absent from the rings.
+    """
     in_rings = removed_nodes.ring_addresses(directory)
     if in_rings is None:
         return True
@@ -149,7 +158,8 @@ def _own_settings(ini: IniFile) -> tuple[ServerSettings, list[Problem]]:
 
 
 def _with_cache(server: ServerFile, cache: Path) -> ServerFile:
-    """A cluster directory has its recon caches in it, also one whose files were written before there were any."""
+    """Sets the recon cache to its default location inside the cluster directory if the file, as in older releases,
+    names none."""
     if RECON_KEY in server.ini.defaults:
         return server
     defaults = {**server.ini.defaults, RECON_KEY: Entry(RECON_KEY, str(cache), server.ini.path, 0)}
@@ -167,7 +177,7 @@ def _files(directory: ClusterDirectory, with_removed: bool) -> Iterator[tuple[Pa
 
 
 def _with_console(servers: list[ServerFile]) -> list[ServerFile]:
-    """The proxies' files as they are with the origins of the console, if there is one."""
+    """Adds the console's origins to the proxy's configuration, if there is a console."""
     console = next((server for server in servers if server.role == "console"), None)
     if console is None:
         return servers
@@ -190,7 +200,7 @@ def _tls_problems(ini: IniFile, settings: ServerSettings) -> Iterator[ConfigProb
 
 
 def _clashes(servers: list[ServerFile]) -> Iterator[ConfigProblem]:
-    """Two servers of one address: each would answer half of the other's requests."""
+    """Yields a problem for servers that share an address, since each would receive half of the other's requests."""
     seen: dict[tuple[str, int], ServerFile] = {}
     for server in servers:
         first = seen.setdefault(server.address, server)

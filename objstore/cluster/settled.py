@@ -1,9 +1,13 @@
-"""Whether a node has brought everything to where its rings say: the evidence on which a next step may follow early.
+"""The evidence that a node's data has converged on its rings, which lets the next step of a change start early.
 
-A node is settled at a version of the rings when the last pass of each of its replicators began after all its servers
-had these rings, went over all disks, left no partition without a vote (runtime/votes.py), and failed nowhere: a
-replicator that meets a peer that is down, full or not mounted counts a failure. It is the node's own clock on both
-sides. What cannot be read, or is not said, is no evidence.
+A node has converged at a ring version if the last pass of each of its replicators:
+
+- began after all the node's servers had loaded these rings, by the node's own clock;
+- covered all drives;
+- left no partition out of sync (runtime/votes.py);
+- had no failures. A peer that is down, full or unmounted counts as a failure.
+
+A report that is missing or unreadable is not evidence.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ _WORKERS_MAX = 1000
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """Of the node with that name in a directory."""
+    """The convergence check of one node in a directory."""
 
     directory: ClusterDirectory
     node: str
@@ -38,7 +42,7 @@ class Settlement:
     clock: Clock
 
     def version(self) -> int:
-        """Of the rings it is settled at; 0: it is not, or nobody can tell."""
+        """Returns the ring version at which the node has converged, or 0 if it has not or if that is unknown."""
         path = self.directory.etc / FILE_NAME
         try:
             installed_s = path.stat().st_mtime
@@ -54,7 +58,7 @@ class Settlement:
         now_s = self.clock.now().seconds
         for kind in STORAGE_KINDS:
             server = servers.get(f"{kind}-server")
-            # Servers that read rings elsewhere have those that somebody brought there, whenever that was.
+            # If the servers read their rings from another directory, it is unknown when they received them.
             if server is None or not server.swift_dir.samefile(self.directory.etc):
                 return False
             cache = server.ini.pairs(DEFAULT).get(RECON_KEY, str(self.directory.cache(self.node)))
@@ -66,8 +70,11 @@ class Settlement:
 
 
 def clean_jobs(entries: Mapping[str, Any], name: str, since_s: float, now_s: float) -> int | None:
-    """Jobs of a daemon's last passes, of all its processes; None when one of them is no evidence. entries: of
-    daemons.recon, Any as it was read. Pure."""
+    """Returns the number of jobs in the last passes of all of a daemon's processes, or None if any pass is not
+    evidence.
+
+    `entries` is the unvalidated content of daemons.recon. This function does no I/O.
+    """
     parts: list[object] = [entries.get(name)]
     if name not in entries:
         first = entries.get(f"{name} #0")
@@ -91,7 +98,7 @@ def _is_good(entry: object, since_s: float, now_s: float) -> bool:
         and entry.get("is_everything") is True
         and _number(entry, "failures") == 0
         and started_s is not None
-        # A clock that was set back makes passes of before look like later ones.
+        # After the clock has been set back, earlier passes would appear to be later ones.
         and since_s <= started_s <= now_s
     )
 
@@ -102,6 +109,7 @@ def _number(entry: Mapping[str, Any], name: str) -> float | None:
 
 
 def _has_partitions(drives: list[Path], kind: str) -> bool:
-    """Whether there is anything on any disk. A replicator that does not find itself in the rings has no job either."""
+    """Returns whether any drive has a partition. This distinguishes an idle replicator from one that did not find its
+    drives in the rings, which also has no jobs."""
     patterns = (f"{kind}s/[0-9]*", f"{kind}s-*/[0-9]*")
     return any(True for drive in drives for pattern in patterns for _ in drive.glob(pattern))

@@ -1,16 +1,16 @@
-"""How agents know that a request comes from a member: HMAC-SHA256 with the cluster key, inside the pinned TLS channel.
+"""Authentication of members' requests to an agent, by HMAC-SHA256 with the cluster key inside the pinned TLS channel.
 
     X-Objstore-Node: id of the sender        X-Objstore-Date: milliseconds since the epoch
     X-Objstore-Nonce: 32 hex                 X-Objstore-Digest: SHA-256 of the body, hex
     Authorization: OBJSTORE-HMAC-SHA256 + " " + hex of HMAC(cluster key, the lines below)
 
-    "objstore-agent-1", receiver's certificate fingerprint, method, target as it stands in the request line,
-    sender's id, date, nonce, digest of the body              each followed by LF
+    "objstore-agent-1", the receiver's certificate fingerprint, method, request target,
+    the sender's id, date, nonce, digest of the body              each followed by LF
 
-So a signature is good for one receiver, one method and target, one body, once: the date must be within a minute and a
-half of the receiver's clock, and a nonce is remembered for longer than that. What was signed before the receiver
-started is refused, because its nonces are not known any more. While the key is replaced by another (cluster_key.py)
-both are accepted.
+A signature is therefore valid once, for one receiver, method, target and body. The date must be within 90 seconds of
+the receiver's clock, and nonces are remembered for longer than that. A request that was signed before the receiver
+started is refused, because the nonces from that time are lost. During a key rotation (cluster_key.py) both keys are
+accepted.
 """
 
 from __future__ import annotations
@@ -41,17 +41,17 @@ _FORMS = {
 
 
 class NotSigned(DomainError):
-    """A request is refused. The text never has a key, a signature or what was signed in it."""
+    """A request failed authentication. The message never contains a key, a signature or the signed text."""
 
 
 class UnknownKey(NotSigned):
-    """Signed with a key that is not the cluster's, or not any more; or what was signed is not what has come."""
+    """The signature does not match. Either the key is not a current cluster key, or the request was altered."""
 
 
 def signed(
     key: bytes, receiver: str, sender: str, method: str, target: str, body: bytes, now_ms: int
 ) -> dict[str, str]:
-    """The headers of a request. receiver: the fingerprint of its certificate; sender: a node's id."""
+    """Returns the headers that sign a request. `receiver` is a certificate fingerprint, and `sender` is a node id."""
     headers = {
         _NODE: sender,
         _DATE: str(now_ms),
@@ -62,7 +62,11 @@ def signed(
 
 
 class Verifier:
-    """Of one receiver; keys: what is accepted now; now_ms: its clock. Not for several threads at once."""
+    """The signature check of one receiver. It is not thread-safe.
+
+    keys: Returns the keys that are currently accepted.
+    now_ms: The receiver's clock.
+    """
 
     def __init__(self, keys: Callable[[], Sequence[bytes]], receiver: str, now_ms: Callable[[], int]) -> None:
         self._keys = keys
@@ -72,20 +76,22 @@ class Verifier:
         self._nonces: OrderedDict[str, int] = OrderedDict()
 
     def sender(self, method: str, target: str, headers: Mapping[str, str]) -> tuple[str, str]:
-        """(node id, digest the body must have). headers: lower-case names. Raises NotSigned, UnknownKey.
+        """Verifies a request, and returns the sender's node id and the digest that the body must have.
 
-        Called before the body is read: who cannot sign cannot make us read anything.
+        Header names must be in lower case. Call this before reading the body, so that an unauthenticated client cannot
+        make the agent read anything. Raises NotSigned or UnknownKey.
         """
         found = {name: headers.get(name, "") for name in _FORMS}
         if not all(form.match(found[name]) for name, form in _FORMS.items()):
             raise NotSigned("the request is not signed")
         scheme, _, mac = headers.get(_AUTHORIZATION, "").partition(" ")
-        said = mac.encode("utf-8", "replace")
-        # All of them in any case: how long it takes tells nothing.
-        right = [
-            hmac.compare_digest(said, _mac(key, self._receiver, method, target, found).encode()) for key in self._keys()
+        presented = mac.encode("utf-8", "replace")
+        # Always compare with every key, so that the timing reveals nothing.
+        matches = [
+            hmac.compare_digest(presented, _mac(key, self._receiver, method, target, found).encode())
+            for key in self._keys()
         ]
-        if scheme != _SCHEME or not any(right):
+        if scheme != _SCHEME or not any(matches):
             raise UnknownKey("the signature is not that of a member of this cluster")
         self._admit(int(found[_DATE]), found[_NONCE])
         return found[_NODE], found[_DIGEST]

@@ -1,6 +1,6 @@
-"""How a cluster is that runs in a directory: what its supervisor, daemons and disks say, and the verdict on it.
+"""The status of a running cluster directory, for `objstore status` and the browser console.
 
-For `objstore status` and the browser console.
+It combines the reports of the supervisor, the daemons and the drives with the resulting health.
 """
 
 from __future__ import annotations
@@ -20,8 +20,12 @@ from objstore.runtime import control
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """supervisor: its answer to "status", with a row for each process. daemons: a row for each of each node. reasons:
-    what speaks against OK, the worst first."""
+    """The status of a cluster.
+
+    supervisor: The supervisor's response to "status", with a row for each process.
+    daemons: A row for each daemon of each node.
+    reasons: The health problems, the most severe first.
+    """
 
     supervisor: control.Message
     daemons: list[dict[str, Any]]
@@ -33,7 +37,7 @@ class Status:
         return verdict(self.reasons)
 
     def to_json(self) -> dict[str, Any]:
-        """Any: what JSON has."""
+        """Returns the status as JSON values."""
         return {
             **{name: value for name, value in self.supervisor.items() if name != "ok"},
             "daemons": self.daemons,
@@ -43,22 +47,24 @@ class Status:
 
 
 def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> Status:
-    """Blocks for status_facts.DEADLINE_S, and somewhat longer where there are other machines. Raises nothing: what
-    cannot be found out is a reason."""
+    """Collects the status. Blocks for collect.DEADLINE_S, and somewhat longer in a multi-node cluster.
+
+    It raises nothing. Anything that cannot be determined is reported as a health problem.
+    """
     daemons = daemon_rows(directory)
     facts = gather(directory, supervisor["processes"], daemons)
     return Status(supervisor, daemons, facts, reasons(facts, time.time()))
 
 
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
-    """Status.to_json(), and `consistency`, for which other machines are asked."""
+    """Returns Status.to_json() with an added `consistency` field, for which other nodes are queried."""
     status = cluster_status(directory, supervisor)
     return {**status.to_json(), "consistency": consistency(directory, status.reasons)}
 
 
 def daemon_rows(directory: ClusterDirectory) -> list[dict[str, Any]]:
-    """What every daemon of every node says of itself (daemon/runner.py), with its name and node. One whose recon file
-    cannot be read is left out."""
+    """Returns the report of every daemon of every node (daemon/runner.py), with its name and node. A node whose recon
+    file cannot be read is left out."""
     rows = []
     for node, path in recon_directories(directory).items():
         try:

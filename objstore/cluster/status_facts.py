@@ -1,7 +1,7 @@
-"""What `objstore status` knows of a cluster directory: gathered from its nodes' recon caches, disks and rings.
+"""Collection of a cluster's state from its nodes' recon caches, drives and rings, for `objstore status`.
 
-Each node and each drive is looked at in a thread of its own, and a drive that is out of service is not touched at all.
-Whatever could not be found out within the deadline is itself a fact.
+Each node and each drive is inspected in its own thread, and a drive that is out of service is not accessed at all.
+Anything that cannot be determined before the deadline is reported as unknown.
 """
 
 from __future__ import annotations
@@ -41,20 +41,20 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.listen import Address, shown
 
 DEADLINE_S = 1.5
-"""For all nodes together: status answers in two seconds."""
+"""Deadline for all nodes together, so that status returns within two seconds."""
 PROBE_S = 0.8
-"""For the identity of all servers that are not running on this machine."""
+"""Deadline for the identity checks of all servers that are not running on this machine."""
 DRIVE_SHARE = 0.8
-"""Of the deadline, what a drive may take: the rest leaves its node the time to name it."""
+"""The share of the deadline that a drive may take. The remainder gives its node's thread time to report it."""
 _KINDS = ("account", "container", "object")
 
 Rings = Mapping[Path, Mapping[str, Ring]]
-"""swift_dir → name without .ring.gz → ring."""
+"""Rings by swift_dir, and then by name without the .ring.gz suffix."""
 
 
 @dataclass
-class _OfNode:
-    """Filled by a node's thread, and read when that has ended."""
+class _NodeInspection:
+    """The results of one node's thread, which are read after the thread has ended."""
 
     disks: list[DiskFact] = field(default_factory=list)
     replication: list[ReplicationFact] = field(default_factory=list)
@@ -69,10 +69,12 @@ def gather(
     *,
     deadline_s: float = DEADLINE_S,
 ) -> Facts:
-    """What is known of a cluster now; blocks for deadline_s (or PROBE_S) at most.
+    """Returns a snapshot of the cluster. Blocks for the longer of `deadline_s` and PROBE_S at most.
 
-    processes: rows of the supervisor's answer. daemons: entries of daemons.recon with their "daemon" and "node". A disk
-    or a file that cannot be read is a fact too: nothing is raised for it.
+    processes: The rows of the supervisor's response.
+    daemons: The entries of daemons.recon, with their "daemon" and "node".
+
+    A drive or file that cannot be read is reported in the snapshot instead of raising an error.
     """
     rows = list(processes)
     alive = {row.get("pid") for row in rows}
@@ -85,15 +87,15 @@ def gather(
     except ConfigError as error:
         return Facts(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
     rings = load_rings(servers)
-    asked = _questions(directory, servers, rings, DRIVE_SHARE * deadline_s)
+    inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
     with ThreadPoolExecutor(1) as pool:
         probes = pool.submit(_wrong_servers, process_facts, servers, rings)
-        found = within(asked, deadline_s)
+        found = within(inspections, deadline_s)
     wrong = probes.result()
-    elsewhere = _of_other_nodes(directory, set(asked))
+    elsewhere = _remote_nodes(directory, set(inspections))
     disks = tuple(disk for each in found.values() for disk in each.disks)
-    # The copies of a node that is silent are not counted as lost: a busy machine is no proof.
-    silent = [node for node in asked if node not in found]
+    # The replicas of an unresponsive node are not counted as lost, because the machine may only be busy.
+    unresponsive = [node for node in inspections if node not in found]
     lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
     node_at = {server.address: server.node for server in servers}
     return Facts(
@@ -106,7 +108,7 @@ def gather(
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
             *elsewhere.unknown,
-            *((node, f"{node}: its disks did not answer within {deadline_s:g} s") for node in silent),
+            *((node, f"{node}: its disks did not answer within {deadline_s:g} s") for node in unresponsive),
         ),
         lost,
         elsewhere.voteless,
@@ -114,29 +116,30 @@ def gather(
     )
 
 
-def _questions(
+def _inspections(
     directory: ClusterDirectory, servers: Iterable[ServerFile], rings: Rings, drive_deadline_s: float
-) -> dict[str, Callable[[], _OfNode]]:
-    """By node of this machine: what finds out about its disks."""
+) -> dict[str, Callable[[], _NodeInspection]]:
+    """Returns a function for each local node that inspects its drives."""
     by_node: dict[str, list[ServerFile]] = {}
     for server in servers:
         by_node.setdefault(server.node, []).append(server)
     caches = recon_directories(directory)
     return {
-        node: partial(_of_node, files, caches.get(node, directory.cache(node)), rings, drive_deadline_s)
+        node: partial(_inspect_node, files, caches.get(node, directory.cache(node)), rings, drive_deadline_s)
         for node, files in by_node.items()
     }
 
 
 def _wrong_servers(processes: Iterable[ProcessFact], servers: Sequence[ServerFile], rings: Rings) -> dict[Address, str]:
-    """A sentence for each address in the rings that another server has taken. Running local servers hold their own."""
+    """Returns a message for each address in the rings that another server has taken. Running local servers are not
+    probed."""
     ready = {(process.role, process.node) for process in processes if process.state == "ready"}
     devices = [device for by_name in rings.values() for ring in by_name.values() for device in ring.devices if device]
     addresses = {(device.ip, device.port) for device in devices}
     addresses -= {server.address for server in servers if (server.role, server.node) in ready}
     if not addresses:
         return {}
-    # Imported here, because it brings the agents' TLS channel along, which a healthy single machine does not need.
+    # Imported here, because it loads the agents' TLS channel, which a healthy single machine does not need.
     from objstore.cluster.wrong_servers import wrong_servers
 
     try:
@@ -147,18 +150,19 @@ def _wrong_servers(processes: Iterable[ProcessFact], servers: Sequence[ServerFil
     return {address: f"{shown(address)}: {reason}; {NEXT_STEP}" for address, reason in found.items()}
 
 
-def _of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
-    """What is known of the nodes on other machines; nothing where the cluster has only this one."""
+def _remote_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
+    """Returns the known state of the nodes on other machines, which is empty in a single-machine cluster."""
     if not directory.members_file.exists():
         return OtherNodes()
-    # Here, because it brings the whole conversation of agents along: half of the time of status on one machine.
+    # Imported here, because loading the agent's code would take half of status's run time on a single machine.
     from objstore.cluster.status_nodes import of_other_nodes
 
     return of_other_nodes(directory, local)
 
 
 def daemon_fact(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonFact:
-    """An entry of daemons.recon. alive: pids that run. Another version's may lack some of it."""
+    """Parses an entry of daemons.recon, which may lack fields if another release wrote it. `alive` has the running
+    pids."""
     counts = row.get("counts")
     counts = counts if isinstance(counts, dict) else {}
     return DaemonFact(
@@ -175,8 +179,8 @@ def daemon_fact(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonFact:
     )
 
 
-def _of_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_deadline_s: float) -> _OfNode:
-    found = _OfNode()
+def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_deadline_s: float) -> _NodeInspection:
+    found = _NodeInspection()
     node = files[0].node
     for kind in _KINDS:
         try:
@@ -212,7 +216,7 @@ def _of_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_deadl
 
 
 def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
-    """Devices that the rings place at these servers, and the most weight any ring gives them."""
+    """Returns the devices that the rings place at these servers, each with its highest weight in any ring."""
     found: dict[str, float] = {}
     for server in files:
         for name, ring in rings[server.swift_dir].items():
@@ -226,7 +230,7 @@ def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
 def _lost(
     processes: Sequence[ProcessFact], servers: Sequence[ServerFile], disks: Iterable[DiskFact]
 ) -> frozenset[tuple[Address, str]]:
-    """As Facts.lost."""
+    """Returns the unavailable replicas, in the form of ClusterSnapshot.lost."""
     ready = {(process.role, process.node) for process in processes if process.state == "ready"}
     lost = {(server.address, "") for server in servers if (server.role, server.node) not in ready}
     broken = {(disk.node, disk.device) for disk in disks if disk.problem}
@@ -236,21 +240,24 @@ def _lost(
 
 
 def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]) -> Iterator[CopiesFact]:
-    """Of each ring that misses copies. lost: as Facts.lost, of one machine or of several together."""
+    """Yields a count for each ring that has unavailable replicas.
+
+    `lost` has the form of ClusterSnapshot.lost, and may combine the values of several machines.
+    """
     lost = frozenset(lost)
     for name, ring in rings.items():
-        gone = {
+        unavailable = {
             device.id
             for device in ring.devices
             if device is not None and lost & {((device.ip, device.port), ""), ((device.ip, device.port), device.device)}
         }
-        short = copies_missing(ring, gone)
+        short = copies_missing(ring, unavailable)
         if short:
             yield CopiesFact(name, len(ring.rows), dict(short))
 
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:
-    """What can be read of the rings of each swift_dir; what cannot is missing among the digests, or differs."""
+    """Loads the readable rings of each swift_dir. The comparison of digests reports the unreadable ones."""
     found: dict[Path, dict[str, Ring]] = {}
     for swift_dir in sorted({server.swift_dir for server in servers}):
         found[swift_dir] = {}
@@ -275,7 +282,7 @@ def _digest(path: Path) -> str:
 
 
 def _number(value: object) -> float | None:
-    """None for what is not a finite number: JSON as Python reads it has NaN and Infinity."""
+    """Returns a finite number, or else None. Python's JSON parser accepts NaN and Infinity."""
     if isinstance(value, bool) or not isinstance(value, int | float) or not abs(value) <= 1e18:
         return None
     return float(value)

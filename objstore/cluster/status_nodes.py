@@ -1,4 +1,4 @@
-"""What `objstore status` knows of a cluster's other nodes: what the holder's agent told this node's agent last."""
+"""The state of the other nodes for `objstore status`, as this node's agent last received it from the coordinator."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from objstore.core.errors import DomainError
 from objstore.runtime.listen import shown
 
 ASK_S = 0.4
-"""Of the two seconds that status has: the agent is on this machine and answers from memory."""
+"""The share of status's two seconds that this request may take. The agent is local and responds from memory."""
 SILENT_S = 25.0
-"""Three rounds of the holder: a node, or the holder itself, that was not heard of for so long is named."""
+"""A node, including the coordinator, is reported once it has been unresponsive for this long, which is three rounds."""
 
 
 def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
-    """local: names of the nodes whose files have been looked at already. Raises nothing: a fault is a fact."""
+    """Returns the state of the nodes that are not in `local`. Errors are not raised, but reported in the result."""
     if not is_of_several(directory):
         return OtherNodes()
     try:
@@ -29,13 +29,13 @@ def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> Other
         return OtherNodes(unknown=(("", f"other nodes: the agent of this node does not answer: {error}"),))
     except DomainError as error:
         return OtherNodes(unknown=(("", f"other nodes: {error}"),))
-    answering = [
+    responsive = [
         node for node in facts.nodes if node.name not in local and node.age_s is not None and node.age_s <= SILENT_S
     ]
-    digests = {node.name: node.rings.digests for node in answering}
-    voteless = {node.name: node.voteless for node in answering}
-    holding = client.members.holding
-    where = f"{facts.holder} ({shown((holding.ip, holding.agent_port))})"
+    digests = {node.name: node.rings.digests for node in responsive}
+    voteless = {node.name: node.voteless for node in responsive}
+    coordinator = client.members.holding
+    where = f"{facts.holder} ({shown((coordinator.ip, coordinator.agent_port))})"
     return OtherNodes(digests, tuple(_unknown(facts, where)), voteless)
 
 

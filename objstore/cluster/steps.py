@@ -1,17 +1,19 @@
-"""The further steps of a change: one replica of a partition moves at a time, and the next follows by itself.
+"""The automatic steps of a change, each of which moves at most one replica of a partition.
 
-Of the holder's agent with every round, and of cluster/local_steps.py where all nodes are on one machine. It goes on
-only when every node that can tell has these rings and has said since that it has brought everything to its place
-(settled.py): so a replica never begins to move while another of its partition is on its way, however long that takes.
-Who should say something and does not stops it, is named, and `objstore ring continue` goes on by hand then.
+The coordinator's agent calls this module after every round, and local_steps.py calls it if all nodes are on one
+machine. The next step starts only when every member has the current rings and has since reported convergence
+(cluster/health/convergence.py). A replica therefore never starts to move while another replica of its partition is
+moving, however long that takes. A member that does not report blocks the step and is named in the status. `objstore
+ring continue` then continues manually.
 
-Drives in the rings of which nobody here can tell (nodes of Swift, say) cannot stop it for ever. Where their servers say
-that they have other rings (foreign_nodes.py) it waits; else, for them, the rule is the one that operators of such
-clusters go by: min_part_hours, an hour at least, besides what the others say.
-Only steps of what was asked for follow: rings or builders changed by hand since then end it.
+Servers in the rings that belong to no member, such as Swift's, cannot block a step forever. While they report different
+rings (foreign_nodes.py), the step waits. After that, the usual operating rule for such clusters applies in addition to
+the members' reports: the step waits for min_part_hours, and at least an hour.
 
-The old replicas of a step stay in their quorums until the same evidence is there (ring/moves.py). The next step
-releases them; where none follows, or steps are paused, a ring that changes nothing else does.
+Only a requested change has automatic steps. A manual change to the rings or builders ends them.
+
+The old replicas of a step stay in their quorums until the same evidence is present (ring/moves.py). The next step
+releases them. If there is no next step, or steps are paused, a ring that changes nothing else releases them.
 """
 
 from __future__ import annotations
@@ -30,26 +32,28 @@ from objstore.runtime.listen import Address, shown
 
 NAMED_MAX = 5
 RELEASING = "the old replicas leave the quorum"
-"""How the text begins when only that remains, and no further step follows by itself."""
+"""The beginning of the status text when only the release of old replicas remains, and no step follows automatically."""
 SILENT_S = 30.0
-"""A node that has not responded for this long, several rounds of the holder, is reported as unavailable."""
+"""A node that has not responded for this long, which is several rounds, is reported as unavailable."""
 _log = logging.getLogger("objstore.steps")
 
 
 class Steps:
-    """known: addresses of the storage servers whose nodes say how they are, in facts. Everything raises OSError and
-    DomainError of its own files."""
+    """The scheduler of automatic steps. Every method can raise OSError or DomainError for errors in the local files.
+
+    In the methods, `known` has the addresses of the storage servers whose nodes report their state in `facts`.
+    """
 
     def __init__(self, holder: Holder, clock: Clock, foreign: ForeignNodes) -> None:
-        self._holder = holder
+        self._coordinator = holder
         self._clock = clock
         self._foreign = foreign
         self._refused: tuple[int, str] = (0, "")
         self._due: tuple[int, float] = (-1, 0.0)
 
     def text(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
-        """What the next step waits for, in words for people; "" when there is none."""
-        manifest = self._holder.following()
+        """Describes what the next step is waiting for, or returns "" if there is no next step."""
+        manifest = self._coordinator.following()
         if self._is_step_due(manifest):
             return self._waiting_text("the next step follows", manifest, facts, known)
         texts = []
@@ -76,27 +80,29 @@ class Steps:
         return f"{subject} now"
 
     def foreseen(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
-        """As text(), by somebody who does not go on: whether the step that may follow would be refused is found out."""
-        manifest = self._holder.following()
-        if self._is_step_due(manifest) and self._has_arrived(manifest, facts, known):
+        """Returns the same as text(), for a caller that does not apply steps. It first checks whether a step that is
+        due would be refused."""
+        manifest = self._coordinator.following()
+        if self._is_step_due(manifest) and self._has_converged(manifest, facts, known):
             try:
-                self._holder.foresee(manifest.version)
+                self._coordinator.foresee(manifest.version)
             except ChangeRefused as error:
                 self._refused = manifest.version, str(error)
         return self.text(facts, known)
 
     def go_on(self, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
-        """Do the next step if it may follow; whether the rings have changed. facts: of a round that has just ended."""
-        manifest = self._holder.following()
+        """Applies the next step if it is due, and returns whether the rings changed. `facts` is from the round that
+        just ended."""
+        manifest = self._coordinator.following()
         is_due = self._is_step_due(manifest)
-        if not (is_due or manifest.is_moving) or not self._has_arrived(manifest, facts, known):
+        if not (is_due or manifest.is_moving) or not self._has_converged(manifest, facts, known):
             return False
         try:
             if is_due and self._step(manifest):
                 return True
-            if not manifest.is_moving or not self._holder.end_moves(manifest.version):
+            if not manifest.is_moving or not self._coordinator.end_moves(manifest.version):
                 return False
-        except VersionConflict:  # Somebody has just changed something: look again with the next round.
+        except VersionConflict:  # The rings have just changed. The next round checks again.
             return False
         if self._refused[0] == manifest.version:
             self._refused = manifest.version + 1, self._refused[1]  # The same step would be refused again.
@@ -104,9 +110,9 @@ class Steps:
         return True
 
     def _step(self, manifest: Manifest) -> bool:
-        """Whether the rings have changed. Raises VersionConflict."""
+        """Applies the next step and returns whether the rings changed. Raises VersionConflict."""
         try:
-            moves = self._holder.go_on(manifest.version)
+            moves = self._coordinator.go_on(manifest.version)
         except ChangeRefused as error:
             self._refused = manifest.version, str(error)
             _log.warning("no further step of the change: %s", error)
@@ -115,37 +121,38 @@ class Steps:
         return moves > 0
 
     def _is_step_due(self, manifest: Manifest) -> bool:
-        """Whether a further step follows once the last one is complete."""
+        """Returns whether a further step follows once the last one is complete."""
         return manifest.has_more and not manifest.is_paused and self._refused[0] != manifest.version
 
-    def _has_arrived(self, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
+    def _has_converged(self, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
         version = manifest.version
         if facts.version != version:
             return False
         return not any(_waiting_for(facts, version)) and self._wait_s(known, version) <= 0
 
     def _wait_s(self, known: AbstractSet[Address], version: int) -> float:
-        """How long yet, for want of anybody's word; 0 when all have theirs."""
+        """Returns the seconds still to wait for foreign nodes, which report no convergence, or 0 if there are none."""
         if not self._foreign.among(known, version):
             return 0.0
         now_s = self._clock.now().seconds
         if self._foreign.behind(known, version):
-            # What it has then begins to move when it has the rings.
-            self._due = version, now_s + self._holder.unproven_wait_s(is_from_now=True)
+            # The server's data starts to move only when it receives the rings.
+            self._due = version, now_s + self._coordinator.unproven_wait_s(is_from_now=True)
         elif self._due[0] != version:
-            self._due = version, now_s + self._holder.unproven_wait_s()
+            self._due = version, now_s + self._coordinator.unproven_wait_s()
         return self._due[1] - now_s
 
 
 def _waiting_for(facts: ClusterFacts, version: int) -> Iterator[str]:
-    """Names of nodes that have not said yet that all is in its place at that version."""
+    """Yields the names of the nodes that have not reported convergence at this version."""
     for node in facts.nodes:
         if node.rings.version != version or node.settled != version or node.problem:
             yield node.name
 
 
 def _cause(facts: ClusterFacts) -> str:
-    """Names the nodes and drives that are down. One of them keeps the replicators of all its peers from finishing."""
+    """Names the nodes and drives that are down. Any one of them keeps the replicators of all its peers from
+    finishing."""
     down = [node.name for node in facts.nodes if node.age_s is None or node.age_s > SILENT_S]
     down += [f"{node.name}/{drive}" for node in facts.nodes if node.name not in down for drive in node.unavailable]
     return f"; unavailable: {_named(down)} (bring it back, or remove it with --lost)" if down else ""

@@ -1,9 +1,9 @@
-"""Another node becomes the holder: handed over by the one before, or taken from one that is lost.
+"""The transfer of the coordinator role to another node, by handover or by takeover from a lost coordinator.
 
-Handed over: the old holder steps down first, durably, and gives its builders away afterwards, as often as it is asked;
-so there is never a moment with two. Taken over: somebody says that the old holder is gone for good. Builders are then
-made from the newest rings that any node has, and their version jumps, so that whatever the lost holder may have changed
-last is older than anything this one will.
+In a handover, the old coordinator durably steps down first and then sends its builders, as often as they are requested,
+so there are never two coordinators. In a takeover, an operator declares the old coordinator permanently lost. The
+builders are then recreated from the newest rings on any node, and the version jumps ahead, so that any change by the
+lost coordinator is older than every change by the new one.
 """
 
 from __future__ import annotations
@@ -30,49 +30,57 @@ from objstore.ring.builder_file import load_builder
 from objstore.runtime.fs import Fs
 
 TAKEN_OVER_JUMP = 1_000_000
-"""More changes than the lost holder can have made without any other node hearing of one."""
+"""The increase of the ring version in a takeover. It exceeds the number of changes that a lost coordinator could have
+made without any other node receiving one."""
 _BUILDERS_MAX = 200
 _log = logging.getLogger("objstore.agent")
 
 
 class HolderSilent(DomainError):
-    """The holder was asked to hand over and gives no answer."""
+    """The coordinator did not respond to the request for a handover."""
 
 
 class Succession:
-    """Of one agent, on either side."""
+    """Both sides of the transfer, for one agent."""
 
     def __init__(
         self, etc: Path, membership: Membership, holder: Holder, installed: InstalledRings, calls: Calls, fs: Fs
     ) -> None:
         self._etc = etc
         self._membership = membership
-        self._holder = holder
+        self._coordinator = holder
         self._installed = installed
         self._calls = calls
         self._fs = fs
 
-    # The old holder
+    # The old coordinator
 
     def hand_over(self, to: str) -> bytes:
-        """Step down for another node, and give it everything. Raises NotHolder when somebody else was meant to
-        follow, MembersError, and what Holder.rings does."""
+        """Steps down in favour of the node `to`, and returns the members, builders and rings.
+
+        Raises NotCoordinator if a different node is the successor, MembersError, and the errors of
+        RingCoordinator.rings().
+        """
         members = self._membership.members
         if members.holder != to:
             self._membership.require_holder()
-            # Files in order before the last moment in which this node may still put them in order.
-            self._holder.rings()
+            # Recover and adopt the files now, while this node is still allowed to change them.
+            self._coordinator.rings()
             members = self._membership.change(lambda now: now.held_by(to))
             _log.info("handed the ring builders over to node=%s term=%d", members.holding.name, members.term)
         files = [*self._etc.glob(f"*{BUILDER_SUFFIX}"), *self._etc.glob("*.ring.gz"), self._etc / FILE_NAME]
         content = {path.name: base64.b64encode(path.read_bytes()).decode() for path in sorted(files)}
         return json.dumps({"members": members.to_json().decode(), "files": content}).encode()
 
-    # The new one
+    # The new coordinator
 
     def take_over(self, *, is_lost: bool) -> str:
-        """Become the holder; says how. is_lost: the old one will not come back. Raises HolderSilent, NotHolder,
-        DomainError, OSError; then nothing has changed, or it can be repeated."""
+        """Makes this node the coordinator and returns a message. `is_lost` declares that the old coordinator will not
+        return.
+
+        Raises CoordinatorUnresponsive, NotCoordinator, DomainError or OSError. After an error, either nothing has
+        changed or the call can be repeated.
+        """
         if self._membership.is_holder:
             return self._confirm() if is_lost else "this node holds the ring builders already"
         before = self._membership.members.holding
@@ -80,17 +88,17 @@ class Succession:
             self._require_lost()
             return self._rebuild(before.name)
         peer = peer_of(before)
-        answer = self._ask_for_hand_over(before.name, peer)
-        members, files = _handed_over(answer, f"{peer}: handover")
+        response = self._request_hand_over(before.name, peer)
+        members, files = _handed_over(response, f"{peer}: handover")
         if members.holder != self._membership.node_id:
             raise NotHolder(f"{before.name} has handed the builders to {members.holding.name}")
-        # Before anything is replaced: whether they may be believed at all.
+        # Check that the members are acceptable before any file is replaced.
         self._membership.is_newer(members)
         self._write(files)
         self._membership.adopt(members)
         return f"the ring builders came from {before.name}"
 
-    def _ask_for_hand_over(self, name: str, peer: Peer) -> bytes:
+    def _request_hand_over(self, name: str, peer: Peer) -> bytes:
         body = json.dumps({"to": self._membership.node_id}).encode()
         try:
             return self._calls.body_of(peer, "POST", "/v1/handover", body, timeout_s=PUSH_S, answer_max=2 * BYTES_MAX)
@@ -101,18 +109,18 @@ class Succession:
             ) from None
 
     def _require_lost(self) -> None:
-        """A holder that answers is not lost. Raises MembersError."""
-        holding = self._membership.members.holding
+        """Raises MembersError if the coordinator responds, since it is then not lost."""
+        coordinator = self._membership.members.holding
         try:
-            self._calls.members(peer_of(holding))
+            self._calls.members(peer_of(coordinator))
         except (ChannelError, MembersError):
             return
-        raise MembersError(f"{holding.name} answers: have it hand over, without --lost")
+        raise MembersError(f"{coordinator.name} answers: have it hand over, without --lost")
 
     def _confirm(self) -> str:
-        """This node is the holder, and somebody else may say the same: from now on it is in a later term, with newer
-        rings than any other can have made."""
-        self._holder.rings()
+        """Resolves a split brain in favour of this coordinator, by starting a later term with rings that are newer than
+        any other node can have produced."""
+        self._coordinator.rings()
         self._jump()
         members = self._membership.take_over()
         _log.warning("holds the ring builders whatever others say, term=%d", members.term)
@@ -126,13 +134,14 @@ class Succession:
     def _rebuild(self, lost: str) -> str:
         source = self._fetch_newest()
         self._jump()
-        rings = self._holder.rebuild_from_rings()
+        rings = self._coordinator.rebuild_from_rings()
         self._membership.take_over()
         _log.warning("took the ring builders over from lost node=%s rings=%d", lost, rings.version)
         return f"builders were made from the rings of {source}; {lost} has lost its part when it comes back"
 
     def _fetch_newest(self) -> str:
-        """Install the newest rings of any node that answers; whose they are. A node with newer members stops this."""
+        """Installs the newest rings from any responsive node, and returns that node's name. Raises MembersError if a
+        node has newer members."""
         members = self._membership.members
         newest, source = self._installed.state().version, "this node"
         others = [node for node in members.nodes if node.id not in (self._membership.node_id, members.holder)]
@@ -157,8 +166,8 @@ class Succession:
         return source
 
     def _write(self, files: dict[str, bytes]) -> None:
-        """Builders are read before they take their place, rings and the manifest come last; a crash in between is
-        repeated by asking again."""
+        """Validates and writes the builders, and then writes the rings and the manifest. After a crash, the handover is
+        requested again."""
         order = sorted(files, key=lambda name: (name == FILE_NAME, not name.endswith(BUILDER_SUFFIX), name))
         for name in order:
             if name.endswith(BUILDER_SUFFIX):

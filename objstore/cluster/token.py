@@ -1,10 +1,12 @@
-"""A join token: what lets one machine become a node of a cluster, once, within an hour. Pure.
+"""A join token, which lets one machine join a cluster once, within an hour. This module does no I/O.
 
     objstore-join- + base64url of: version (1 byte), id (4), secret (16), fingerprint (32), address, CRC32 (4)
 
-id: which token, to count guesses at it. secret: 128 random bits; the holder keeps its SHA-256 only. fingerprint:
-SHA-256 of the holder's certificate, so that the new node gives the secret to the holder and to nobody else. address:
-HOST:PORT of the holder's agent, for messages. The CRC tells a token that was copied badly from one that is refused.
+id: Identifies the token, so that failed guesses can be counted.
+secret: 128 random bits, of which the coordinator stores only the SHA-256.
+fingerprint: The SHA-256 of the coordinator's certificate, so that the secret is sent only to the coordinator.
+address: The HOST:PORT of the coordinator's agent, for messages.
+CRC32: Distinguishes a token that was copied incorrectly from one that is refused.
 """
 
 from __future__ import annotations
@@ -27,12 +29,12 @@ _TEXT_MAX = 512
 
 
 class TokenError(ValueError):
-    """The text is no token. Never quotes it."""
+    """The text is not a join token. The message never contains the text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """id, secret, fingerprint: hexadecimal. address: HOST:PORT."""
+    """A join token. `id`, `secret` and `fingerprint` are hexadecimal, and `address` is HOST:PORT."""
 
     id: str
     secret: str = field(repr=False)
@@ -73,10 +75,10 @@ def parse(text: str) -> Token:
 
 
 def digest_of(secret: str) -> str:
-    """What the holder keeps of a secret (128 random bits need no salt)."""
+    """Returns the digest that the coordinator stores. A secret of 128 random bits needs no salt."""
     return hashlib.sha256(bytes.fromhex(secret)).hexdigest()
 
 
 def is_secret_of(digest: str, secret: str) -> bool:
-    """In constant time."""
+    """Compares a secret with a digest in constant time."""
     return hmac.compare_digest(digest, digest_of(secret))

@@ -1,7 +1,7 @@
-"""How much the data of this machine's drives takes, and how much more fits: what a plan reckons with.
+"""Estimates of the data size and free space on this machine's drives, for planning a change.
 
-Names are spread evenly over partitions, so a few partitions of a drive tell about all: their files are added up, of the
-others only the directories are counted. Only reads; a drive that cannot be read says nothing.
+Names are spread evenly over partitions, so a few partitions of a drive are representative. The sizes of their files are
+added up, and the other partitions are only counted. The functions only read, and skip a drive that cannot be read.
 """
 
 from __future__ import annotations
@@ -20,17 +20,22 @@ from objstore.ring.model import Ring
 from objstore.runtime.at_once import of_drives
 
 PARTITIONS_SAMPLED = 8
-"""Of a drive and ring."""
+"""Number of partitions sampled for each drive and ring."""
 DRIVE_S = 10.0
 """How long a plan waits for the sizes of a drive."""
 ENTRIES_MAX = 20_000
-"""Files and directories looked at per drive and ring: a second of a disk whose inodes are not in memory."""
+"""Maximum number of files and directories visited for each drive and ring. That takes about a second if the inodes are
+not cached."""
 _BLOCK_BYTES = 512
 
 
 def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Iterable[Path] = ()) -> Usage:
-    """servers: storage servers of this machine. rings: by name, account, container, object, object-1 … new_drives:
-    directories that are to join. A drive that does not respond within DRIVE_S is left out."""
+    """Measures the local drives. A drive that does not respond within DRIVE_S is left out.
+
+    servers: The storage servers of this machine.
+    rings: The rings by name: account, container, object, object-1 and so on.
+    new_drives: The directories of drives that are to be added.
+    """
     used, assigned = Counter[str](), Counter[str]()
     paths: dict[Place, Path] = {}
     held: dict[Path, list[tuple[str, int]]] = {}
@@ -50,24 +55,25 @@ def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drive
         assigned[name] += count
     paths = {place: path for place, path in paths.items() if str(path) in found}
     sizes = {name: used[name] // assigned[name] for name in assigned if assigned[name]}
-    return Usage(sizes, _room(paths))
+    return Usage(sizes, _free_bytes(paths))
 
 
 def ring_directory(ring: str) -> str:
-    """The directory of a drive that has a ring's partitions: account → accounts, object-1 → objects-1."""
+    """Returns the name of the directory that holds a ring's partitions: account → accounts, object-1 → objects-1."""
     kind, dash, index = ring.partition("-")
     assert kind in STORAGE_KINDS
     return f"{kind}s{dash}{index}"
 
 
 def _sizes(drive: Path, held: Sequence[tuple[str, int]]) -> list[tuple[str, int, int]]:
-    """(ring, bytes, partition replicas) for each (ring, partition replicas) of a drive that can be read."""
+    """Returns (ring, bytes, partition replicas) for each (ring, partition replicas) in `held` whose directory can be
+    read."""
     sizes = [(name, _bytes_of(drive / ring_directory(name)), count) for name, count in held]
     return [(name, size, count) for name, size, count in sizes if size is not None]
 
 
 def _held_here(ring: Ring, server: ServerFile) -> Iterator[tuple[str, int]]:
-    """(device, partition replicas) of a server's devices."""
+    """Yields (device, number of partition replicas) for each of a server's devices."""
     counts: Counter[int] = Counter()
     for row in ring.rows:
         counts.update(row)
@@ -77,7 +83,7 @@ def _held_here(ring: Ring, server: ServerFile) -> Iterator[tuple[str, int]]:
 
 
 def _bytes_of(top: Path) -> int | None:
-    """Of all partitions below a directory, from some of them; None when it cannot be read."""
+    """Estimates the size of all partitions under a directory from a sample. Returns None if it cannot be read."""
     try:
         names = sorted((name for name in os.listdir(top) if name.isdecimal()), key=int)
         if not names:
@@ -94,7 +100,7 @@ def _bytes_of(top: Path) -> int | None:
 
 
 def _tree_bytes(directory: str, budget: list[int]) -> int | None:
-    """None when the budget does not last."""
+    """Returns the size of a directory tree, or None if the budget of entries runs out."""
     total = 0
     with os.scandir(directory) as entries:
         for entry in entries:
@@ -110,12 +116,12 @@ def _tree_bytes(directory: str, budget: list[int]) -> int | None:
                 else:
                     total += entry.stat(follow_symlinks=False).st_blocks * _BLOCK_BYTES
             except FileNotFoundError:
-                continue  # Replaced or deleted meanwhile.
+                continue  # The entry was replaced or deleted in the meantime.
     return total
 
 
-def _room(paths: Mapping[Place, Path]) -> dict[Place, int]:
-    """Bytes free on each drive; drives that share a file system share what is free there."""
+def _free_bytes(paths: Mapping[Place, Path]) -> dict[Place, int]:
+    """Returns the free bytes of each drive. Drives on the same file system divide its free space among them."""
     free: dict[Path, tuple[int, int]] = {}
     for path in set(paths.values()):
         try:

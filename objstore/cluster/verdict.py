@@ -1,8 +1,11 @@
-"""One verdict on a cluster, OK, DEGRADED or DATA AT RISK, from facts that somebody else has gathered. Pure.
+"""The rules that derive a cluster's health from a snapshot of its state. This module does no I/O.
 
-DATA AT RISK: some partition of a ring has at most one copy left that answers, or fewer than a quorum, so that the next
-fault loses or hides what was acknowledged; or a node has not replicated for so long that deleted objects may come back.
-DEGRADED: a human should look, but every partition has copies to spare. Not knowing is degraded too.
+DATA AT RISK: Some partition has at most one available replica, or fewer than a quorum, so the next fault would lose or
+hide acknowledged data. It also applies when a node has not replicated for so long that deleted objects may reappear.
+
+DEGRADED: The cluster needs attention, but every partition can survive another fault. An unknown state is also degraded.
+
+OK: There is no problem.
 """
 
 from __future__ import annotations
@@ -16,22 +19,22 @@ from objstore.ring.model import Ring
 from objstore.runtime.listen import Address
 
 NEAR_FULL = 0.90
-"""Used share of a disk from which on it is named: time to add drives before uploads are refused."""
+"""The used share of a drive at which it is reported, so that drives can be added before uploads are refused."""
 FULL = 0.99
-"""fallocate_reserve's default: beyond it uploads are refused."""
+"""The used share above which uploads are refused with the default fallocate_reserve."""
 PENDING_AGE_MAX_S = 600.0
-"""Two updater passes of Swift's default interval: older rows have been tried and not taken."""
+"""Two updater passes at Swift's default interval. An older async pending has been tried without success."""
 PENDING_COUNT_MAX = 10_000
 EMPTY_BESIDE = 32
-"""A disk without any partition is named when another has so many: with fewer, chance may have left it out."""
+"""An empty drive is reported if another drive has this many partitions. With fewer, it may be empty by chance."""
 REPLICATION_AGE_MAX_S = 86_400.0
 RECLAIM_AGE_S = 7 * 86_400.0
-"""Tombstones are forgotten after so long; a disk that was not compared in the meantime brings deleted objects back."""
+"""Tombstones are reclaimed at this age. A drive that has not replicated for longer can resurrect deleted objects."""
 OVERDUE_MIN_S = 60.0
 BACK_OFF_MAX_S = 600.0
-"""As in daemon/runner.py: a daemon whose pass failed wholly may wait so long before it tries again."""
+"""The longest back-off of a daemon whose pass failed completely, as in daemon/runner.py."""
 PARTITIONS_COUNTED = 1 << 18
-"""Of larger rings every n-th partition is looked at, so that an answer takes well under a second."""
+"""In a ring with more partitions than this, only every n-th is counted, so that counting takes well under a second."""
 
 
 class Verdict(enum.StrEnum):
@@ -42,8 +45,13 @@ class Verdict(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """severity: DEGRADED or DATA_AT_RISK. what: a word for scripts. node: "" when it is nobody's in particular. text:
-    one sentence for a human."""
+    """One reason why the cluster is not OK.
+
+    severity: DEGRADED or DATA_AT_RISK.
+    what: A keyword for scripts.
+    node: The affected node, or "" if the problem is not specific to one.
+    text: A one-line message for the user.
+    """
 
     severity: Verdict
     what: str
@@ -53,7 +61,7 @@ class Reason:
 
 @dataclass(frozen=True, slots=True)
 class ProcessFact:
-    """A process of the supervisor. state: starting, ready, held or draining (runtime/supervisor.py)."""
+    """A supervised process. `state` is starting, ready, held or draining (runtime/supervisor.py)."""
 
     role: str
     node: str
@@ -62,9 +70,12 @@ class ProcessFact:
 
 @dataclass(frozen=True, slots=True)
 class DaemonFact:
-    """What a daemon says of itself (daemon/runner.py); started_s, elapsed_s: of its last pass, None before the first.
-    is_current: the process that says so still runs. handoffs: partitions its last pass found away from their
-    primaries, and left there."""
+    """A daemon's report about itself (daemon/runner.py).
+
+    started_s, elapsed_s: The start and duration of its last pass, or None before the first.
+    is_current: Whether the process that wrote the report is still running.
+    handoffs: The number of handoff partitions that its last pass found and did not remove.
+    """
 
     node: str
     name: str
@@ -80,10 +91,16 @@ class DaemonFact:
 
 @dataclass(frozen=True, slots=True)
 class DiskFact:
-    """A device. size, avail: bytes. partitions: directories of partitions on it, of every kind. pending: rows that
-    wait in async_pending, counted up to a bound (is_bound_reached); pending_oldest_s: when the oldest was written.
-    problem: why the device cannot be used, "" when it can; the other fields are nothing then. is_drained: the rings
-    give it no weight. voteless: partitions that it has no vote for yet (runtime/votes.py), of every kind."""
+    """The state of a drive.
+
+    problem: Why the drive cannot be used, or "" if it can. With a problem, the measurements keep their defaults.
+    size, avail: Its total and available bytes.
+    partitions: The number of partition directories of all kinds.
+    pending: The number of async pendings, counted up to a bound. `is_bound_reached` is true if there are more.
+    pending_oldest_s: The time at which the oldest async pending was written.
+    is_drained: Whether the drive has no weight in any ring.
+    voteless: The number of partitions of all kinds for which it is not in sync yet (runtime/votes.py).
+    """
 
     node: str
     device: str
@@ -101,7 +118,7 @@ class DiskFact:
 
 @dataclass(frozen=True, slots=True)
 class ReplicationFact:
-    """When a replicator of a node (kind: account, container, object) ended its last pass."""
+    """The time at which a node's account, container or object replicator finished its last pass."""
 
     node: str
     kind: str
@@ -110,8 +127,11 @@ class ReplicationFact:
 
 @dataclass(frozen=True, slots=True)
 class CopiesFact:
-    """Of a ring: copies of a partition that answer → how many partitions have so many; only those that lack some.
-    expected: copies of a whole partition."""
+    """The partitions of a ring that have unavailable replicas.
+
+    expected: The number of replicas of a complete partition.
+    short: The number of partitions, by their number of available replicas.
+    """
 
     ring: str
     expected: int
@@ -120,8 +140,12 @@ class CopiesFact:
 
 @dataclass(frozen=True, slots=True)
 class OtherNodes:
-    """Of nodes on other machines, as in Facts. digests: node → ring file → digest. unknown: (node, sentence). voteless:
-    node → partitions that its drives have no vote for yet."""
+    """The state of the nodes on other machines.
+
+    digests: Ring digests, by node and then by ring file.
+    unknown: A (node, message) pair for each thing that could not be determined.
+    voteless: The number of partitions that are not in sync yet, by node.
+    """
 
     digests: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     unknown: tuple[tuple[str, str], ...] = ()
@@ -130,11 +154,17 @@ class OtherNodes:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """digests: ring name → node → a digest of its file, "" where it is missing. voteless: of nodes on other machines,
-    which have no disks here: partitions that their drives have no vote for. unknown: (node, sentence) of what could not
-    be found out. lost: (address, device) of copies on this machine that do not answer; device "" is all of that
-    address. wrong_servers: (node, sentence) for each address in the rings at which another server responds; node is ""
-    for an address on another machine."""
+    """The collected state of a cluster.
+
+    digests: Ring digests, by ring name and then by node. A missing file has the digest "".
+    unknown: A (node, message) pair for each thing that could not be determined.
+    lost: The (address, device) of each unavailable drive on this machine. The device "" means all drives at the
+    address.
+    voteless: The number of partitions that are not in sync, for each node on another machine. Those nodes have no
+    entries in `disks`.
+    wrong_servers: A (node, message) pair for each address in the rings at which another server responds. The node is ""
+    for an address on another machine.
+    """
 
     processes: tuple[ProcessFact, ...] = ()
     daemons: tuple[DaemonFact, ...] = ()
@@ -149,30 +179,31 @@ class Facts:
 
 
 def verdict(found: Iterable[Reason]) -> Verdict:
-    """The worst of some reasons; OK when there are none."""
+    """Returns the highest severity among the problems, or OK if there are none."""
     severities = {reason.severity for reason in found}
     return next((worst for worst in (Verdict.DATA_AT_RISK, Verdict.DEGRADED) if worst in severities), Verdict.OK)
 
 
 def reasons(facts: Facts, now_s: float) -> list[Reason]:
-    """Everything that speaks against OK, the worst first. now_s: seconds since the epoch."""
+    """Returns all health problems, the most severe first. `now_s` is in seconds since the epoch."""
     found = [
-        *_of_copies(facts.copies),
+        *_replica_problems(facts.copies),
         *(_degraded("wrong-server", node, text) for node, text in facts.wrong_servers),
-        *_of_processes(facts.processes),
-        *(reason for disk in facts.disks for reason in _of_disk(disk, now_s)),
-        *_of_empty_disks(facts.disks),
-        *(reason for daemon in facts.daemons if (reason := _of_daemon(daemon, now_s)) is not None),
-        *(reason for last in facts.replication if (reason := _of_replication(last, now_s)) is not None),
-        *(_voteless(node, node, count) for node, count in facts.voteless.items() if count),
-        *_of_rings(facts.digests or {}),
+        *_process_problems(facts.processes),
+        *(reason for disk in facts.disks for reason in _drive_problems(disk, now_s)),
+        *_empty_drive_problems(facts.disks),
+        *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s)) is not None),
+        *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
+        *(_backfill_problem(node, node, count) for node, count in facts.voteless.items() if count),
+        *_ring_problems(facts.digests or {}),
         *(Reason(Verdict.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
     ]
     return sorted(found, key=lambda reason: reason.severity is not Verdict.DATA_AT_RISK)
 
 
 def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
-    """Copies that are left → partitions with so many, of those that have a replica on a device that is gone (by id)."""
+    """Counts the partitions that have a replica on one of the device ids in `gone`, by their number of remaining
+    replicas."""
     short: Counter[int] = Counter()
     gone = frozenset(gone)
     if not gone:
@@ -180,7 +211,7 @@ def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
     step = max(1, ring.partition_count // PARTITIONS_COUNTED)
     rows = [row[::step] for row in ring.rows]
     last = len(rows[-1])  # The last row may be shorter than the others.
-    # Partitions with the same devices are counted together: there are far fewer of those, and counting is C.
+    # Group partitions by their devices first. There are far fewer groups than partitions, and Counter runs in C.
     places = Counter(zip(*(row[:last] for row in rows), strict=True))
     places += Counter(zip(*(row[last:] for row in rows[:-1]), strict=True))
     for primaries, count in places.items():
@@ -190,19 +221,19 @@ def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
 
 
 def is_at_risk(left: int, expected: int) -> bool:
-    """Whether a partition with so many of its copies left is one fault away from loss, or already below a quorum."""
+    """Returns whether a partition with `left` replicas is one fault away from loss, or already below its quorum."""
     return left < expected and (left <= 1 or left < (expected + 1) // 2)
 
 
-def _of_copies(copies: Iterable[CopiesFact]) -> Iterator[Reason]:
+def _replica_problems(copies: Iterable[CopiesFact]) -> Iterator[Reason]:
     for fact in copies:
         for left, count in sorted(fact.short.items()):
             severity = Verdict.DATA_AT_RISK if is_at_risk(left, fact.expected) else Verdict.DEGRADED
-            answer = "no copy answers" if not left else f"{left} of {fact.expected} copies answer"
-            yield Reason(severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} of which {answer}")
+            available = "no copy answers" if not left else f"{left} of {fact.expected} copies answer"
+            yield Reason(severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} of which {available}")
 
 
-def _of_processes(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
+def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
     by_node: dict[str, dict[str, list[str]]] = {}
     for process in processes:
         if process.state != "draining" and process.role != "supervisor":
@@ -221,7 +252,7 @@ def _of_processes(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
                 yield _degraded("process", node, f"{role}{_at(node)} is not ready{part}; see its log in DIR/log")
 
 
-def _of_disk(disk: DiskFact, now_s: float) -> Iterator[Reason]:
+def _drive_problems(disk: DiskFact, now_s: float) -> Iterator[Reason]:
     where = f"{disk.node} {disk.device}"
     if disk.problem:
         yield _degraded("disk", disk.node, f"{where}: {disk.problem}")
@@ -236,7 +267,7 @@ def _of_disk(disk: DiskFact, now_s: float) -> Iterator[Reason]:
             "quarantined", disk.node, f"{where}: {_count(disk.quarantined, 'item')} in quarantine; see its log for each"
         )
     if disk.voteless:
-        yield _voteless(disk.node, where, disk.voteless)
+        yield _backfill_problem(disk.node, where, disk.voteless)
     oldest = disk.pending_oldest_s
     age_s = 0.0 if oldest is None else now_s - oldest
     if age_s > PENDING_AGE_MAX_S or disk.pending > PENDING_COUNT_MAX:
@@ -248,14 +279,15 @@ def _of_disk(disk: DiskFact, now_s: float) -> Iterator[Reason]:
         )
 
 
-def _voteless(node: str, where: str, partitions: int) -> Reason:
+def _backfill_problem(node: str, where: str, partitions: int) -> Reason:
     count = _count(partitions, "partition")
     text = f"{where}: catching up with {count}; until then strong reads and writes of those need all other copies"
     return _degraded("votes", node, text)
 
 
-def _of_empty_disks(disks: Iterable[DiskFact]) -> Iterator[Reason]:
-    """Replaced, emptied, or not what was mounted there: its copies are missing until replication has brought them."""
+def _empty_drive_problems(disks: Iterable[DiskFact]) -> Iterator[Reason]:
+    """Reports drives that were replaced, emptied or wrongly mounted. Their replicas are missing until replication
+    refills them."""
     usable = [disk for disk in disks if not disk.problem]
     if max((disk.partitions for disk in usable), default=0) < EMPTY_BESIDE:
         return
@@ -265,24 +297,24 @@ def _of_empty_disks(disks: Iterable[DiskFact]) -> Iterator[Reason]:
             yield _degraded("empty", disk.node, text)
 
 
-def _of_daemon(daemon: DaemonFact, now_s: float) -> Reason | None:
+def _daemon_problem(daemon: DaemonFact, now_s: float) -> Reason | None:
     where = f"{daemon.name} of {daemon.node}"
     if not daemon.is_current or daemon.started_s is None or daemon.elapsed_s is None:
-        return None  # Before the first pass; that the process is down is a reason of its own.
+        return None  # There has been no pass yet, or the process is down, which is reported separately.
     late_s = now_s - (daemon.started_s + max(daemon.elapsed_s, daemon.interval_s))
     allowed_s = max(OVERDUE_MIN_S, daemon.interval_s) + (0.0 if daemon.is_complete else BACK_OFF_MAX_S)
     if daemon.state == "waiting" and late_s > allowed_s:
         return _degraded("overdue", daemon.node, f"{where}: the next pass is overdue by {duration(late_s)}")
     if not daemon.is_complete:
-        said = _count(daemon.failures, "failure") if daemon.failures else "it was broken off"
-        return _degraded("pass-failed", daemon.node, f"{where}: the last pass was not complete ({said})")
+        cause = _count(daemon.failures, "failure") if daemon.failures else "it was broken off"
+        return _degraded("pass-failed", daemon.node, f"{where}: the last pass was not complete ({cause})")
     if daemon.handoffs:
         left = _count(daemon.handoffs, "partition")
         return _degraded("handoffs", daemon.node, f"{where}: {left} away from the primaries at the last pass")
     return None
 
 
-def _of_replication(fact: ReplicationFact, now_s: float) -> Reason | None:
+def _replication_problem(fact: ReplicationFact, now_s: float) -> Reason | None:
     age_s = now_s - fact.last_s
     text = f"{fact.kind} replication of {fact.node} ended its last pass {duration(age_s)} ago"
     if age_s > RECLAIM_AGE_S:
@@ -291,7 +323,7 @@ def _of_replication(fact: ReplicationFact, now_s: float) -> Reason | None:
     return _degraded("replication", fact.node, text) if age_s > REPLICATION_AGE_MAX_S else None
 
 
-def _of_rings(digests: Mapping[str, Mapping[str, str]]) -> Iterator[Reason]:
+def _ring_problems(digests: Mapping[str, Mapping[str, str]]) -> Iterator[Reason]:
     for ring, by_node in digests.items():
         usual = Counter(by_node.values()).most_common(1)[0][0] if by_node else ""
         for node, digest in by_node.items():
@@ -303,7 +335,7 @@ def _of_rings(digests: Mapping[str, Mapping[str, str]]) -> Iterator[Reason]:
 
 
 def duration(seconds: float) -> str:
-    """Roughly, as one says it: 90 → 90 s, 7200 → 2 h."""
+    """Formats an approximate duration: 90 → 90 s, 7200 → 2 h."""
     steps: tuple[tuple[float, Callable[[float], str]], ...] = (
         (120, lambda value: f"{value:.0f} s"),
         (7200, lambda value: f"{value / 60:.0f} min"),

@@ -1,8 +1,7 @@
-"""How many partitions a node's drives have no vote for yet (runtime/votes.py), by what lies on them and the rings now.
+"""The number of partitions that a node's drives have yet to backfill (runtime/votes.py), and its unusable drives.
 
-It also finds the node's drives that cannot be used at all.
-
-Only reads. A ring that was copied there a moment ago counts at once, whether or not the replicators know it.
+The count compares the sync state on the drives with the current rings, and only reads. A ring that was just copied to
+the node counts immediately, whether or not the replicators have loaded it.
 """
 
 from __future__ import annotations
@@ -26,75 +25,86 @@ from objstore.runtime.votes import Votes
 
 
 class Voteless:
-    """Of one node. Asked again it costs little: files that have not changed are not read twice."""
+    """The counter of one node's stale partitions. Repeated calls are cheap, because unchanged files are not read
+    again."""
 
     def __init__(self, memory: Path, clock: Clock) -> None:
-        """memory: the node's recon cache."""
-        self._memory = memory
+        """Stores the dependencies. `memory` is the node's recon cache directory."""
+        self._cache = memory
         self._clock = clock
-        self._votes: dict[tuple[Path, str], Votes] = {}
+        self._stores: dict[tuple[Path, str], Votes] = {}
         self._assigned: dict[tuple[Path, str, int], tuple[Ring, frozenset[str]]] = {}
 
     def by_drive(
         self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str = ""
     ) -> Counter[str]:
-        """servers: of the node. rings: by swift_dir and name. only: the one drive to read; "" for all that are in
-        service."""
-        failed = failed_drives.read(self._memory)
+        """Returns the number of stale partitions by drive name.
+
+        servers: The node's storage servers.
+        rings: The rings, by swift_dir and then by name.
+        only: The one drive to read, or "" for all drives that are in service.
+        """
+        failed = failed_drives.read(self._cache)
         found: Counter[str] = Counter()
         for server in servers:
             kind = server.role.partition("-")[0]
             for name, ring in rings[server.swift_dir].items():
                 if name.partition("-")[0] != kind:
                     continue
-                votes = self._votes_of(server.devices, f"{kind}s{name.removeprefix(kind)}")
+                store = self._store_of(server.devices, f"{kind}s{name.removeprefix(kind)}")
                 for device in ring.devices:
                     if device is None or (device.ip, device.port) != server.address:
                         continue
                     if device.device in failed or only not in ("", device.device):
                         continue
-                    ballot = votes.ballot(device.device)
-                    if ballot is not None:
+                    sync_state = store.ballot(device.device)
+                    if sync_state is not None:
                         assigned = self._assigned_to((server.swift_dir, name, device.id), ring)
-                        found[device.device] += len(assigned - ballot.under(ring.partition_count))
+                        found[device.device] += len(assigned - sync_state.under(ring.partition_count))
         return found
 
-    def _votes_of(self, drives: Path, datadir: str) -> Votes:
-        if (drives, datadir) not in self._votes:
-            self._votes[drives, datadir] = Votes(drives, self._memory, datadir, self._clock)
-        return self._votes[drives, datadir]
+    def _store_of(self, drives: Path, datadir: str) -> Votes:
+        if (drives, datadir) not in self._stores:
+            self._stores[drives, datadir] = Votes(drives, self._cache, datadir, self._clock)
+        return self._stores[drives, datadir]
 
     def _assigned_to(self, place: tuple[Path, str, int], ring: Ring) -> frozenset[str]:
         known = self._assigned.get(place)
         if known is None or known[0] is not ring:
-            # A replica that is moving here is no loss of redundancy: its source is still in the quorum.
-            settled = (each for each in partitions_of(ring.rows, place[2]) if place[2] not in ring.moves.get(each, ()))
-            known = self._assigned[place] = ring, frozenset(map(str, settled))
+            # A replica that is moving here does not reduce redundancy, because its source is still in the quorum.
+            stationary = (
+                each for each in partitions_of(ring.rows, place[2]) if place[2] not in ring.moves.get(each, ())
+            )
+            known = self._assigned[place] = ring, frozenset(map(str, stationary))
         return known[1]
 
 
 class VotelessHere:
-    """Of the node of an agent, asked every few seconds."""
+    """The state of a node's drives, which its agent polls every few seconds."""
 
     def __init__(self, directory: ClusterDirectory, clock: Clock) -> None:
         self._directory = directory
         self._clock = clock
         self._node = ""
-        self._voteless: Voteless | None = None
+        self._counter: Voteless | None = None
         self._rings: dict[Path, ReloadingRing] = {}
 
     def count(self, node: str) -> int:
-        """Of all its drives together. Raises ConfigError, RingFileError, OSError."""
-        if self._voteless is None or node != self._node:
+        """Returns the number of stale partitions on all the node's drives. Raises ConfigError, RingFileError or
+        OSError."""
+        if self._counter is None or node != self._node:
             self._node = node
-            self._voteless = Voteless(recon_directories(self._directory)[node], self._clock)
+            self._counter = Voteless(recon_directories(self._directory)[node], self._clock)
         servers = [server for server in glance(self._directory) if server.node == node]
         rings = {swift_dir: self._rings_in(swift_dir) for swift_dir in {server.swift_dir for server in servers}}
-        return self._voteless.by_drive(servers, rings).total()
+        return self._counter.by_drive(servers, rings).total()
 
     def unavailable(self, node: str) -> tuple[str, ...]:
-        """Names of the node's drives that are in a ring but missing, not mounted, out of service or in the wrong
-        place. Raises as count() does."""
+        """Returns the node's drives that are in a ring but are missing, unmounted, out of service or in the wrong
+        place.
+
+        Raises the same errors as count().
+        """
         servers = [server for server in glance(self._directory) if server.node == node]
         failed = failed_drives.read(recon_directories(self._directory)[node])
         return tuple(sorted({name for server in servers for name in self._unavailable_to(server, failed)}))

@@ -1,4 +1,4 @@
-"""Finds, for `objstore status`, addresses in the rings at which the wrong server responds (http/peer_identity.py)."""
+"""Detection of ring addresses at which the wrong server responds (http/peer_identity.py), for `objstore status`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ _RESPONSE_BYTES_MAX = 1 << 16
 
 
 def wrong_servers(identity: ClusterIdentity, addresses: Collection[Address], timeout_s: float) -> dict[Address, str]:
-    """The reason for each address. Blocks for timeout_s at most; a server that does not respond is left out."""
+    """Returns the reason for each wrong server, by address. Blocks for `timeout_s` at most, and omits unresponsive
+    servers."""
     ordered, deadline_s = sorted(addresses), time.monotonic() + timeout_s
     found: dict[Address, str] = {}
 
@@ -42,7 +43,7 @@ def _send(identity: ClusterIdentity, address: Address, deadline_s: float, method
     try:
         with socket.create_connection(address, max(0.001, deadline_s - time.monotonic())) as sock:
             sock.sendall(head_bytes(f"{method} {path} HTTP/1.1", headers))
-            answer = answer_on(sock, shown(address), deadline_s, _RESPONSE_BYTES_MAX)
+            response = answer_on(sock, shown(address), deadline_s, _RESPONSE_BYTES_MAX)
     except (OSError, ChannelError, HeadError) as error:
         raise PeerError(str(error)) from None
-    return ProbeResponse(answer.status, answer.headers, answer.body)
+    return ProbeResponse(response.status, response.headers, response.body)

@@ -1,6 +1,6 @@
-"""settings_for(): what a PasteDeploy factory calls to turn the text it was handed into its settings.
+"""Conversion of the strings that a PasteDeploy factory receives into its typed settings.
 
-PasteDeploy passes no section name, so the file is read again to say where a wrong key stands.
+PasteDeploy does not pass the section name, so the file is read again to locate an invalid key.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ DEFAULT_SWIFT_DIR = "/etc/swift"
 
 
 def settings_for(settings_class: type[S], global_conf: Mapping[str, str], local_conf: Mapping[str, str]) -> S:
-    """The settings of a section: its own keys over those [DEFAULT] keys that the class knows.
+    """Returns the settings of a section. Its own keys override those keys of [DEFAULT] that the class defines.
 
-    Raises ConfigError with every problem. A [DEFAULT] key that the class does not know belongs to somebody else.
+    Other keys of [DEFAULT] are ignored, because they belong to other sections. Raises ConfigError with every problem.
     """
     known = settings_class.keys()
     pairs = {key: value for key, value in global_conf.items() if key in known}
@@ -34,12 +34,12 @@ def settings_for(settings_class: type[S], global_conf: Mapping[str, str], local_
 
 
 def swift_dir_of(global_conf: Mapping[str, str]) -> Path:
-    """The directory of swift.conf and the rings, from [DEFAULT] swift_dir."""
+    """Returns the directory of swift.conf and the rings, from swift_dir in [DEFAULT]."""
     return Path(global_conf.get("swift_dir") or DEFAULT_SWIFT_DIR)
 
 
 def _section_of(file: str, local_conf: Mapping[str, str]) -> str:
-    """The section these keys came from: the first that has all of them; '' when it cannot be told."""
+    """Returns the name of the first section that has all these keys, or '' if there is none."""
     try:
         ini: IniFile = read_ini(Path(file))
     except ConfigError:

@@ -1,6 +1,6 @@
-"""swift.conf: the hash secrets, the storage policies and the limits that every server of a cluster shares.
+"""swift.conf: the hash secrets, storage policies and limits that all servers of a cluster share.
 
-Read as latin-1, so that a secret in any encoding keeps its bytes. See doc/formats/names.md.
+The file is read as Latin-1, so that a secret in any encoding keeps its bytes. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _DEFAULT_LIMITS = Limits()
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """What swift.conf says, and where it was found (the rings lie beside it)."""
+    """The content of swift.conf, and its directory, which also holds the rings."""
 
     swift_dir: Path
     secrets: HashSecrets
@@ -39,7 +39,7 @@ class Cluster:
 
 @dataclass(frozen=True)
 class OwnSettings(Settings):
-    """[objstore]: what Swift does not know, and passes over. The same on every server."""
+    """Settings that are specific to objstore and that Swift ignores. They must be the same on every server."""
 
     consistency: str = setting(
         "available",
@@ -50,7 +50,7 @@ class OwnSettings(Settings):
 
 @dataclass(frozen=True)
 class HashSettings(Settings):
-    """[swift-hash]: never change these once there is data."""
+    """The hash secrets. Never change them once the cluster has data."""
 
     swift_hash_path_prefix: str = setting("", text, "Put before every path that is hashed. Secret.")
     swift_hash_path_suffix: str = setting("", text, "Put after every path that is hashed. Secret.")
@@ -58,7 +58,7 @@ class HashSettings(Settings):
 
 @dataclass(frozen=True)
 class PolicySettings(Settings):
-    """[storage-policy:N]: one section per policy; N is what is stored on disk and must never be used again."""
+    """Each storage policy has one section. Its index is stored on disk and must never be reused."""
 
     name: str = setting("", text, "What clients say in X-Storage-Policy: letters, digits and dashes.")
     aliases: tuple[str, ...] = setting("", names, "Other names for the same policy.")
@@ -70,7 +70,7 @@ class PolicySettings(Settings):
 
 @dataclass(frozen=True)
 class LimitSettings(Settings):
-    """[swift-constraints]: the same on every server; clients see them in /info."""
+    """Limits on requests. They must be the same on every server, and clients can read them at /info."""
 
     max_file_size: int = setting(str(_DEFAULT_LIMITS.max_file_size), number(1), "Bytes of one object.")
     max_meta_name_length: int = setting("128", number(1), "Bytes of one metadata name.")
@@ -97,16 +97,16 @@ class LimitSettings(Settings):
 
 
 def load_cluster(swift_dir: Path) -> Cluster:
-    """Read swift.conf of a directory. Raises ConfigError with everything that is wrong in it."""
+    """Reads swift.conf in a directory. Raises ConfigError with all its problems."""
     path = swift_dir / FILE_NAME
     ini = read_ini(path, encoding="latin-1")
     problems: list[ConfigProblem] = []
     secrets = _secrets(ini, problems)
     policies = _policies(ini, problems)
-    limits, wrong = LimitSettings.from_pairs(_pairs(ini, LIMITS_SECTION))
-    problems += located(wrong, str(path), LIMITS_SECTION)
-    own, wrong = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION))
-    problems += located(wrong, str(path), OWN_SECTION)
+    limits, invalid = LimitSettings.from_pairs(_pairs(ini, LIMITS_SECTION))
+    problems += located(invalid, str(path), LIMITS_SECTION)
+    own, invalid = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION))
+    problems += located(invalid, str(path), OWN_SECTION)
     if problems or secrets is None or policies is None:
         raise ConfigError(problems)
     return Cluster(swift_dir, secrets, policies, limits.limits(), own.consistency == "strong")
@@ -117,8 +117,8 @@ def _pairs(ini: IniFile, section: str) -> dict[str, str]:
 
 
 def _secrets(ini: IniFile, problems: list[ConfigProblem]) -> HashSecrets | None:
-    settings, wrong = HashSettings.from_pairs(_pairs(ini, HASH_SECTION))
-    problems += located(wrong, str(ini.path), HASH_SECTION)
+    settings, invalid = HashSettings.from_pairs(_pairs(ini, HASH_SECTION))
+    problems += located(invalid, str(ini.path), HASH_SECTION)
     try:
         return HashSecrets(
             settings.swift_hash_path_prefix.encode("latin-1"), settings.swift_hash_path_suffix.encode("latin-1")
@@ -169,21 +169,21 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
             )
         )  # fmt: skip
         return None
-    settings, wrong = PolicySettings.from_pairs(pairs)
-    problems += located(wrong, str(ini.path), section)
+    settings, invalid = PolicySettings.from_pairs(pairs)
+    problems += located(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
     return Policy(index, settings.name, settings.aliases, settings.default, settings.deprecated, settings.policy_type)
 
 
 def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str, str]]:
-    """(key, value, expected) of what is wrong with a policy's names and engine."""
-    wrong = []
+    """Returns (key, value, expected) for each problem with a policy's names or storage engine."""
+    invalid = []
     for key, name in (("name", settings.name), *(("aliases", alias) for alias in settings.aliases)):
         if not _POLICY_NAME.fullmatch(name):
-            wrong.append((key, name, "letters, digits and dashes"))
+            invalid.append((key, name, "letters, digits and dashes"))
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
-            wrong.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
+            invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
     if settings.diskfile_module not in ("", "egg:swift#replication.fs", "egg:objstore#replication.fs"):
-        wrong.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
-    return wrong
+        invalid.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
+    return invalid

@@ -1,4 +1,4 @@
-"""dispersion.conf: what objstore-dispersion-populate and -report need. Names and defaults are Swift's (B5.7)."""
+"""dispersion.conf: the settings of objstore-dispersion-populate and -report. The names and defaults are Swift's."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _auth_version = Kind(_version, "1.0")
 
 @dataclass(frozen=True)
 class DispersionSettings(Settings):
-    """The account should be one of its own, whose user may create containers with any policy."""
+    """Use a dedicated account whose user may create containers with any storage policy."""
 
     auth_version: str = setting("1.0", _auth_version, "Version of the authentication.")
     auth_url: str = setting("http://localhost:8080/auth/v1.0", text, "Where tokens are given out.")
@@ -43,7 +43,7 @@ class DispersionSettings(Settings):
 
 
 def load_dispersion(path: Path) -> DispersionSettings:
-    """Raises ConfigError with everything that is wrong."""
+    """Reads dispersion.conf. Raises ConfigError with all its problems."""
     ini = read_ini(path)
     if SECTION not in ini.sections:
         raise ConfigError([ConfigProblem(str(path), "", "", "", f"a section [{SECTION}]")])

@@ -1,4 +1,4 @@
-"""drive-audit.conf: what objstore-drive-audit looks for. Names and defaults are Swift's."""
+"""drive-audit.conf: the settings of objstore-drive-audit. The names and defaults are Swift's."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ DEFAULT_PATTERNS = (r"\berror\b.*\b(sd[a-z]{1,2}\d?)\b", r"\b(sd[a-z]{1,2}\d?)\b
 
 @dataclass(frozen=True)
 class DriveAuditSettings(Settings):
-    """Run it by cron. Disks of which the kernel's log has errors are unmounted; the others take over their work.
+    """Run the audit from cron. It unmounts drives that have errors in the kernel log, and the other drives take over.
 
-    Keys named regex_pattern_1, regex_pattern_2 and so on replace the two patterns there are, of an error of sda to
-    sdzz. The one group of each is the kernel's name of the disk or partition; for NVMe a pattern would be
+    Keys named regex_pattern_1, regex_pattern_2 and so on replace the two default patterns, which match errors of sda to
+    sdzz. Each pattern has one group, which captures the kernel's name for the drive or partition. For NVMe, use
     \\berror\\b.*\\b(nvme\\d+n\\d+(?:p\\d+)?)\\b"""
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (PATTERN_PREFIX,)
@@ -42,7 +42,7 @@ class DriveAuditSettings(Settings):
 
 
 def load_drive_audit(path: Path) -> tuple[DriveAuditSettings, tuple[re.Pattern[str], ...]]:
-    """The settings of a file, and its patterns. Raises ConfigError with everything that is wrong."""
+    """Returns the settings and patterns in a file. Raises ConfigError with all its problems."""
     ini = read_ini(path)
     if SECTION not in ini.sections:
         raise ConfigError([ConfigProblem(str(path), "", "", "", f"a section [{SECTION}]")])
@@ -57,7 +57,7 @@ def load_drive_audit(path: Path) -> tuple[DriveAuditSettings, tuple[re.Pattern[s
 
 
 def _patterns(extra: Mapping[str, str]) -> tuple[tuple[re.Pattern[str], ...], list[tuple[str, str]]]:
-    """(the patterns, (key, what was expected) of those that cannot be used)"""
+    """Returns the compiled patterns, and (key, expected) for each pattern that cannot be used."""
     found, bad = [], []
     for key, value in sorted(extra.items()):
         try:

@@ -1,4 +1,4 @@
-"""What is wrong with a configuration, all of it at once: ConfigError carries every problem that was found."""
+"""Configuration errors. One ConfigError carries every problem that was found."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from objstore.config.settings import Problem
 SECRET_WORDS = ("key", "secret", "password", "hash_path", "user_", "user64_", "credential")
 _USER_IN_URL = re.compile(r"://[^/\s]*@")
 UNKNOWN = "a known setting"
-"""What is expected in place of a key that nobody knows."""
+"""The `expected` text of a problem about an unknown key."""
 EX_CONFIG = 78
-"""Exit code of a command that will not start with the configuration it was given (sysexits.h)."""
+"""The exit code of a command that cannot start with its configuration (sysexits.h)."""
 
 
 @dataclass(frozen=True, slots=True)
 class ConfigProblem:
-    """One thing wrong, and where. `section` and `key` are '' where the whole file or section is meant."""
+    """One problem and its location. `section` or `key` is '' if the problem concerns the whole file or section."""
 
     file: str
     section: str
@@ -28,7 +28,8 @@ class ConfigProblem:
     hint: str = ""
 
     def __str__(self) -> str:
-        """One line. A value that may be a secret is not shown, and none can forge a second line."""
+        """Returns one line. A value that may be a secret is hidden, and values are quoted so that none can forge a
+        line."""
         where = f"{self.file}:" + (f" [{self.section}]" if self.section else "")
         what = f" {self.key} = {self._shown_value()!r}:" if self.key else ""
         hint = f" ({self.hint})" if self.hint else ""
@@ -49,18 +50,18 @@ class ConfigError(Exception):
 
 
 def is_secret(key: str) -> bool:
-    """Whether the value of a key must not be shown: keys, passwords, the users of tempauth."""
+    """Returns whether a key's value must be hidden, as for keys, passwords and tempauth users."""
     name = key.lower()
     return any(word in name for word in SECRET_WORDS) and not name.endswith("key_file")
 
 
 def holds_secrets(section: str) -> bool:
-    """Whether a misspelt key of a section may hold a secret: authentication's and keymasters'."""
+    """Returns whether a misspelt key in a section may hold a secret, as in authentication and keymaster sections."""
     return "auth" in section or "keymaster" in section
 
 
 def located(problems: Iterable[Problem], file: str, section: str) -> list[ConfigProblem]:
-    """The problems of one section, with the file and the section they are in."""
+    """Adds the file and the section to the problems of one section."""
     return [
         ConfigProblem(file, section, problem.key, problem.value, problem.expected, problem.hint) for problem in problems
     ]

@@ -1,7 +1,7 @@
-"""Which factories an ini file may name in `use = egg:…#name`, and the settings each of them reads.
+"""The factories that an ini file can name in `use = egg:…#name`, and the settings class of each.
 
-Factories are the entry points of this distribution; `egg:swift#name` means the same one, so that an operator's own
-files carry over.
+Factories are the entry points of this distribution. `egg:swift#name` refers to the same factory, so that existing Swift
+configuration files keep working.
 """
 
 from __future__ import annotations
@@ -19,21 +19,21 @@ DISTRIBUTION = "objstore"
 APP_GROUP = "paste.app_factory"
 FILTER_GROUP = "paste.filter_factory"
 DAEMON_GROUP = "objstore.daemon"
-"""Names are those of ini sections and commands: object-updater, …"""
+"""The entry point group of daemons. Each name, such as object-updater, is also that of an ini section and a command."""
 _EGG = re.compile(r"egg:(?P<distribution>[^#]+)(?:#(?P<name>.+))?")
 Factory = Callable[..., Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Used:
-    """What a `use` value names. is_ours: a factory of objstore, or of Swift, whose place it takes."""
+    """A parsed `use` value. `is_ours` is true for a factory of objstore, or one of Swift that objstore replaces."""
 
     name: str
     is_ours: bool
 
 
 def used(value: str) -> Used:
-    """The factory that `use = value` names."""
+    """Parses the value of a `use` key."""
     match = _EGG.fullmatch(value.strip())
     if match is None:
         return Used(value, False)
@@ -41,15 +41,15 @@ def used(value: str) -> Used:
 
 
 def our_egg(value: str) -> str:
-    """A `use` value for PasteDeploy: egg:swift#x becomes egg:objstore#x, others stay."""
+    """Returns the `use` value for PasteDeploy. egg:swift#x becomes egg:objstore#x, and other values are unchanged."""
     found = used(value)
     return f"egg:{DISTRIBUTION}#{found.name}" if found.is_ours else value
 
 
 def replacement(key: str, value: str) -> str | None:
-    """The factory of ours that takes the place of one that a section names by `paste.filter_factory = …`; else None.
+    """Returns the name of the objstore factory that replaces one named by `paste.filter_factory = …`, or None.
 
-    Keystone's own filter waits in sockets that would stop every request of a worker.
+    Keystone's own filter uses blocking sockets, which would stall every request of a worker.
     """
     return _REPLACED.get(value.strip()) if key == "paste.filter_factory" else None
 
@@ -58,14 +58,14 @@ _REPLACED = {"keystonemiddleware.auth_token:filter_factory": "authtoken"}
 
 
 class Loadable(Protocol):
-    """An entry point, as far as it is used here."""
+    """The part of an entry point's interface that this module uses."""
 
     def load(self) -> Any:
-        """Import what it names."""
+        """Imports and returns the object that the entry point names."""
 
 
 class Factories:
-    """Factories by group and name. Modules are imported when a factory is first asked for."""
+    """Factories by group and name. A factory's module is imported on first use."""
 
     def __init__(self, points: Mapping[str, Mapping[str, Loadable]]) -> None:
         self._points = points
@@ -74,19 +74,19 @@ class Factories:
         return tuple(sorted(self._points.get(group, {})))
 
     def load(self, group: str, name: str) -> Factory | None:
-        """The factory of a name; None when there is none."""
+        """Returns the factory with this name, or None if there is none."""
         point = self._points.get(group, {}).get(name)
         return point.load() if point is not None else None
 
     def settings_class(self, group: str, name: str) -> type[Settings] | None:
-        """The settings a factory reads; None when the factory is unknown."""
+        """Returns the settings class of a factory, or None if the factory is unknown."""
         found = self.load(group, name)
         return getattr(found, "settings_class", Settings) if found is not None else None
 
 
 @lru_cache(maxsize=1)
 def installed() -> Factories:
-    """The factories of this distribution."""
+    """Returns the factories of this distribution."""
     groups = {}
     for group in (APP_GROUP, FILTER_GROUP, DAEMON_GROUP):
         points = entry_points(group=group)

@@ -1,8 +1,9 @@
-"""The filters there are, each in one row, in the order in which a pipeline has them: from the client inwards.
+"""The table of all filters, in pipeline order from the client inwards.
 
-A row gives a filter its section in the samples in etc/, its place where a pipeline lacks it (middleware/pipeline.py),
-and with `is_default` a place in the pipelines of the samples and of new clusters. Its factory is the entry point of its
-name in the group paste.filter_factory (pyproject.toml), and its settings are those of the factory.
+A row gives a filter its section in the samples in etc/, and its position when it has to be inserted into a pipeline
+(middleware/pipeline.py). With `is_default`, the filter is part of the pipelines of the samples and of new clusters. Its
+factory is the entry point of the same name in the group paste.filter_factory (pyproject.toml), and that factory
+declares its settings.
 """
 
 from __future__ import annotations
@@ -12,7 +13,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """name: of its entry point. section: what pipelines call it, where Swift's name is another; "" is its name."""
+    """One filter.
+
+    name: The name of its entry point.
+    section: Its name in pipelines, if Swift uses a different one there, and otherwise "".
+    """
 
     name: str
     is_default: bool = False
@@ -71,13 +76,13 @@ STORAGE_FILTERS = (
 
 
 def filters_of(kind: str) -> tuple[Filter, ...]:
-    """kind: proxy, object, container or account."""
+    """Returns the filters for a kind of server: proxy, object, container or account."""
     return PROXY_FILTERS if kind == "proxy" else STORAGE_FILTERS
 
 
 def default_pipeline(kind: str) -> list[str]:
-    """The names of a new server's pipeline, the application last."""
+    """Returns the names in a new server's pipeline, with the application last."""
     names = [each.title for each in filters_of(kind) if each.is_default]
-    # Once outside, for what clients ask, and once inside, for what filters ask.
+    # The outer proxy-logging logs client requests, and the inner one logs the subrequests of filters.
     inner = ["proxy-logging"] if kind == "proxy" else []
     return [*names, *inner, f"{kind}-server"]

@@ -1,9 +1,9 @@
-"""Ini files as PasteDeploy reads them, with what it throws away: the file and the line of every key.
+"""A reader of PasteDeploy ini files that also records the file and line of every key.
 
-A file, or a directory whose *.conf files are read in the order of their names as if they were one (a later key wins).
-Names are case-sensitive; `#` and `;` begin a comment line; an indented line continues the value above it. In a
-PasteDeploy file a key of a section that also stands in [DEFAULT] is ignored unless it is written `set key = value`.
-A byte-order mark and line ends of other systems mean nothing.
+The source is a file, or a directory whose *.conf files are merged in name order, with later keys winning. Names are
+case-sensitive. `#` and `;` begin a comment line, and an indented line continues the previous value. As in PasteDeploy,
+a key that is also in [DEFAULT] is ignored in a section unless it is written as `set key = value`. A byte-order mark and
+the line endings of other systems are accepted.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _REFERENCE = re.compile(r"%\((?P<name>[^)]+)\)s")
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One key of one section. is_set: written `set key = …`, which also changes [DEFAULT] for this section."""
+    """One key in a section. `is_set` is true for `set key = …`, which overrides [DEFAULT] for this section."""
 
     key: str
     value: str
@@ -35,7 +35,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class IniFile:
-    """The sections of a configuration, [DEFAULT] included. `path` is the file or the directory that was asked for."""
+    """The sections and defaults of a configuration. `path` is the file or directory that was read."""
 
     path: Path
     sections: Mapping[str, Mapping[str, Entry]]
@@ -43,14 +43,15 @@ class IniFile:
 
     @property
     def here(self) -> Path:
-        """What %(here)s means: the directory the file is in, or the directory itself."""
+        """The value of %(here)s: the directory that contains the file, or the conf.d directory itself."""
         return self.path if self.path.is_dir() else self.path.parent
 
     def entries(self, section: str) -> Mapping[str, Entry]:
         return self.sections.get(section, {})
 
     def pairs(self, section: str) -> dict[str, str]:
-        """What a PasteDeploy factory gets for a section: [DEFAULT] below, its own keys above (shadowed ones not)."""
+        """Returns the values that a PasteDeploy factory receives: [DEFAULT], plus the section's keys that it does not
+        shadow."""
         values = {key: entry.value for key, entry in self.defaults.items()}
         for key, entry in self.entries(section).items():
             if key not in self.defaults or entry.is_set:
@@ -58,24 +59,24 @@ class IniFile:
         return {key: self._expanded(value, values) for key, value in values.items()}
 
     def own_pairs(self, section: str) -> dict[str, str]:
-        """The same for a section that PasteDeploy never sees ([object-updater] and its like): its own keys always
-        win over those of [DEFAULT]."""
+        """Returns the values for a section that PasteDeploy does not load, such as [object-updater]. The section's own
+        keys always override [DEFAULT]."""
         values = {key: entry.value for key, entry in {**self.defaults, **self.entries(section)}.items()}
         return {key: self._expanded(value, values) for key, value in values.items()}
 
     def own_pairs_only(self, section: str) -> dict[str, str]:
-        """The keys of a section that PasteDeploy never sees, without those of [DEFAULT]."""
+        """Returns the same as own_pairs(), without the keys that are only in [DEFAULT]."""
         known = self.own_pairs(section)
         return {key: known[key] for key in self.entries(section)}
 
     def shadowed(self, section: str) -> Iterator[tuple[Entry, Entry]]:
-        """(ignored entry of the section, entry of [DEFAULT] that wins) where the two differ."""
+        """Yields each ignored entry of a section with the [DEFAULT] entry that shadows it, if their values differ."""
         for key, entry in self.entries(section).items():
             if not entry.is_set and key in self.defaults and self.defaults[key].value != entry.value:
                 yield entry, self.defaults[key]
 
     def _expanded(self, value: str, names: Mapping[str, str]) -> str:
-        """%(here)s and %(other key)s replaced, once; an unknown name is left as it stands."""
+        """Expands %(here)s and %(other key)s in one pass. An unknown name is left unchanged."""
         if "%(" not in value:
             return value
         known = {"here": str(self.here), "__file__": str(self.path), **names}
@@ -83,7 +84,7 @@ class IniFile:
 
 
 def read_ini(path: Path, encoding: str = "utf-8") -> IniFile:
-    """Read a file or a conf.d directory. Raises ConfigError: unreadable, not an ini file, a key twice in a file."""
+    """Reads a file or a conf.d directory. Raises ConfigError if a file is unreadable or malformed, or repeats a key."""
     files = sorted(path.glob("*.conf")) if path.is_dir() else [path]
     if not files:
         raise ConfigError([ConfigProblem(str(path), "", "", "", "at least one *.conf file in this directory")])

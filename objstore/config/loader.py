@@ -1,6 +1,10 @@
-"""From an ini file to a WSGI application, by PasteDeploy, with three differences that operators rely on.
+"""Loading of a WSGI application from an ini file through PasteDeploy.
 
-A conf.d directory is one file; `egg:swift#x` is `egg:objstore#x`; a % in a value is just a %, unless it is %(name)s.
+Operators rely on three differences from plain PasteDeploy:
+
+- A conf.d directory is read as one file.
+- `egg:swift#x` means `egg:objstore#x`.
+- A % in a value is literal, except in %(name)s.
 """
 
 from __future__ import annotations
@@ -15,13 +19,18 @@ from objstore.config.inifile import DEFAULT, IniFile
 
 
 def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = None) -> Any:
-    """Build the application of a file, its filters around it.
+    """Builds the application that a file describes, wrapped in its filters.
 
-    An application with a method at_the_edge(pipeline) is handed the finished pipeline and answers with what the server
-    is to call: so it can put its services in front of its own filters. One with stands_behind(filters) is told before
-    that who stands in front of it, where the caller says so. A filter with take_access_keys() is given the attribute
-    access_keys of each filter inside of it that has one, and such an application those of all.
-    Raises ConfigError from factories, LookupError for a name without a section."""
+    Applications and filters can define these optional hooks:
+
+    - take_access_keys(): A filter receives the `access_keys` attributes of the filters inside it. An application
+      receives those of all filters.
+    - stands_behind(filters): The application receives the names in `filters`, if the caller has given them.
+    - at_the_edge(pipeline): The application receives the finished pipeline and returns the callable for the server, so
+      that it can put its services in front of its own filters. This hook is called last.
+
+    Raises ConfigError from the factories, and LookupError for a name that has no section.
+    """
     context = _Loader(ini).get_context(APP, name, {})
     if context.object_type is not PIPELINE:
         return context.create()
@@ -44,7 +53,8 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
 
 
 def load_filters(ini: IniFile, names: Iterable[str], app: Any) -> Any:
-    """Some filters of a file, the outermost first, around an application that is not in it. Raises as load_app()."""
+    """Wraps another application in some filters of a file, listed outermost first. Raises the same errors as
+    load_app()."""
     loader = _Loader(ini)
     for name in reversed(list(names)):
         app = loader.get_context(FILTER, name, {}).create()(app)
@@ -52,7 +62,7 @@ def load_filters(ini: IniFile, names: Iterable[str], app: Any) -> Any:
 
 
 class _Loader(ConfigLoader):  # type: ignore[misc]  # paste is untyped
-    """PasteDeploy's loader over what read_ini() has read."""
+    """A PasteDeploy loader that uses the result of read_ini()."""
 
     def __init__(self, ini: IniFile) -> None:
         self.filename = str(ini.path)

@@ -1,7 +1,7 @@
-"""nice_priority, ionice_class, ionice_priority: the share of processor and disks when there is not enough of them
-for all. Names and values are Swift's.
+"""The settings for CPU and I/O priority: nice_priority, ionice_class and ionice_priority. The names and values are
+Swift's.
 
-In [DEFAULT] of a server's file, for the server and its daemons; a daemon's section may say otherwise.
+In [DEFAULT] of a server's file they apply to the server and its daemons. A daemon's section can override them.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from objstore.config.settings import Kind, Settings, setting
 
 IO_CLASSES = {"IOPRIO_CLASS_RT": 1, "IOPRIO_CLASS_BE": 2, "IOPRIO_CLASS_IDLE": 3}
-"""The kernel's numbers. Source: ioprio_set(2)."""
+"""The kernel's numbers for the I/O classes, from ioprio_set(2)."""
 
 
 def _maybe(least: int, most: int) -> Kind:
@@ -36,7 +36,7 @@ def _io_class(text: str) -> int | None:
 
 @dataclass(frozen=True)
 class PrioritySettings(Settings):
-    """Niceness and I/O priority of a process. None: as it was started."""
+    """The niceness and I/O priority of a process. None keeps the value with which the process was started."""
 
     nice_priority: int | None = setting(
         "",

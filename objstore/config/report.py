@@ -1,9 +1,13 @@
-"""Everything that is wrong with a server's ini file, in one report, before anything is started.
+"""Validation of a server's ini file, which reports all problems together before anything is started.
 
-Checked: the pipeline (every name has a section, every section a known factory), every key and value of those sections
-against the settings of their factories, the sections of our daemons, [DEFAULT] against all of them together, and the
-names of the other sections.
-A filter that stands in no pipeline is not loaded and not checked.
+The check covers:
+
+- the pipeline, where every name needs a section and every section a known factory;
+- every key and value in those sections and in the daemons' sections, against their settings classes;
+- [DEFAULT], against all of those classes;
+- the names of the other sections.
+
+A filter that is in no pipeline is neither loaded nor checked.
 """
 
 from __future__ import annotations
@@ -20,18 +24,18 @@ from objstore.config.server import LEFT_ALONE, ServerSettings
 from objstore.config.settings import Problem, Settings, did_you_mean, is_quoted
 
 _KINDS = ("pipeline", "app", "filter", "composite", "application", "filter-app")
-# Sections of Swift's files that nothing here reads.
+# Sections of Swift's files that objstore does not read.
 _SWIFTS_OWN = ("object-reconstructor", "object-relinker", "container-sharder", "swift-hash", "internal-client")
-# Read, and checked, by the proxy's factory.
+# The proxy's factory reads and checks these sections.
 _POLICY_SECTIONS = "proxy-server:policy:"
-# Read, and checked, by the plug-in they belong to.
+# The plug-in that owns such a section reads and checks it.
 _WATCHER_SECTIONS = "object-auditor:watcher:"
 S = TypeVar("S", bound=Settings)
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """problems stop a server; notes are worth a line in its log."""
+    """The result of a check. Problems prevent the server from starting, and notes are only logged."""
 
     problems: tuple[ConfigProblem, ...]
     notes: tuple[str, ...]
@@ -39,16 +43,17 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """One name of the pipeline: its section, and the settings class of its factory (None: not ours, unchecked)."""
+    """One element of the pipeline. `settings_class` is None for a third-party factory, whose settings are not
+    checked."""
 
     section: str
     settings_class: type[Settings] | None
 
 
 def check(ini: IniFile, known: Factories | None = None) -> Report:
-    """Check a server's file. known: the factories there are; those that are installed when None.
+    """Checks a server's file against the factories in `known`, which defaults to the installed ones.
 
-    Nothing is built: of a factory only its module is imported.
+    The factories' modules are imported, but nothing is built.
     """
     problems: list[ConfigProblem] = []
     notes: list[str] = []
@@ -69,13 +74,15 @@ def check(ini: IniFile, known: Factories | None = None) -> Report:
     notes += _ineffective(ini, classes)
     problems += _section_names(ini, (*factories.names(DAEMON_GROUP), *_SWIFTS_OWN))
     notes += _literal(ini)
-    # A filter that stands in the pipeline twice is looked at twice.
+    # A filter that occurs twice in the pipeline is checked twice, so remove duplicates.
     return Report(tuple(dict.fromkeys(problems)), tuple(dict.fromkeys(notes)))
 
 
 def daemon_settings(ini: IniFile, section: str, settings_class: type[S]) -> tuple[S, list[ConfigProblem]]:
-    """The settings of a daemon's section, which may be missing, and what is wrong in it. Keys of [DEFAULT] count where
-    the class knows them; what is wrong with those is reported with [DEFAULT]."""
+    """Returns the settings and the problems of a daemon's section, which may be missing.
+
+    Keys of [DEFAULT] apply if the class defines them. Problems with those keys are reported with [DEFAULT] instead.
+    """
     mine, values = ini.entries(section), ini.own_pairs(section)
     known = settings_class.keys()
     settings, problems = settings_class.from_pairs(
@@ -86,7 +93,7 @@ def daemon_settings(ini: IniFile, section: str, settings_class: type[S]) -> tupl
 
 
 def _daemons(ini: IniFile, factories: Factories) -> Iterator[tuple[str, type[Settings]]]:
-    """The sections of daemons that are there, with their settings classes."""
+    """Yields each daemon section that is present, with its settings class."""
     for name in factories.names(DAEMON_GROUP):
         settings_class = factories.settings_class(DAEMON_GROUP, name)
         if name in ini.sections and settings_class is not None:
@@ -94,13 +101,13 @@ def _daemons(ini: IniFile, factories: Factories) -> Iterator[tuple[str, type[Set
 
 
 def pipeline(ini: IniFile) -> tuple[str, ...]:
-    """The names in [pipeline:main], the application last; ('main',) when there is only [app:main]."""
+    """Returns the names in [pipeline:main] with the application last, or ('main',) if there is only [app:main]."""
     entry = ini.entries("pipeline:main").get("pipeline")
     return tuple(entry.value.split()) if entry is not None else ("main",)
 
 
 def section_of(ini: IniFile, name: str, is_app: bool) -> str | None:
-    """The section of a name in the pipeline; None when there is none."""
+    """Returns the section for a name in the pipeline, or None if there is none."""
     prefixes = ("app", "application", "composite") if is_app else ("filter",)
     return next((f"{prefix}:{name}" for prefix in prefixes if f"{prefix}:{name}" in ini.sections), None)
 
@@ -140,20 +147,22 @@ def _no_factory(name: str, known: tuple[str, ...]) -> tuple[str, str]:
 
 
 def _missing_section(ini: IniFile, name: str, is_app: bool) -> ConfigProblem:
-    wanted = f"{'app' if is_app else 'filter'}:{name}"
+    expected_section = f"{'app' if is_app else 'filter'}:{name}"
     entry = ini.entries("pipeline:main").get("pipeline")
     if entry is None:
         hint = _in_other_case("pipeline", ini.entries("pipeline:main"))
         expected = "pipeline = FILTER … APPLICATION in a section [pipeline:main], or a section [app:main]"
         return ConfigProblem(str(ini.path), "", "", "", expected, hint)
-    hint = did_you_mean(wanted, ini.sections)
-    return ConfigProblem(_place(entry), "pipeline:main", "pipeline", name, f"a section [{wanted}] in this file", hint)
+    hint = did_you_mean(expected_section, ini.sections)
+    return ConfigProblem(
+        _place(entry), "pipeline:main", "pipeline", name, f"a section [{expected_section}] in this file", hint
+    )
 
 
 def _section_problems(ini: IniFile, section: str, settings_class: type[Settings]) -> Iterator[ConfigProblem]:
     entries = {key: entry for key, entry in ini.entries(section).items() if entry.is_set or key not in ini.defaults}
     values = ini.pairs(section)
-    # A `set` key changes [DEFAULT] for this section: it need not be a setting of this factory.
+    # A `set` key overrides [DEFAULT] for this section, so it need not be a setting of this factory.
     foreign = {
         key for key in _default_names([]) - settings_class.keys().keys() if key in entries and entries[key].is_set
     }
@@ -164,31 +173,32 @@ def _section_problems(ini: IniFile, section: str, settings_class: type[Settings]
         if problem.key in entries:
             yield _located(section, entries[problem.key], problem)
         elif problem.key not in ini.defaults:
-            # What is missing stands on no line.
+            # A missing key has no line number.
             yield ConfigProblem(str(ini.path), section, problem.key, problem.value, problem.expected, problem.hint)
 
 
 def _default_problems(ini: IniFile, classes: Iterable[type[Settings]]) -> Iterator[ConfigProblem]:
-    """[DEFAULT] belongs to everybody: a key must be known to the server or to one of its filters, and suit them all."""
+    """Checks [DEFAULT]. The server or one of its filters must define each key, and the value must be valid for all that
+    do."""
     classes = (ServerSettings, *classes)
     known = _default_names(classes)
     wildcards = tuple(prefix for settings_class in classes for prefix in settings_class.WILDCARDS)
     values = ini.pairs(DEFAULT)
-    said = set()
+    reported = set()
     for key, entry in ini.defaults.items():
         if key not in known and not (wildcards and key.startswith(wildcards)):
             yield _located(DEFAULT, entry, Problem(key, entry.value, UNKNOWN, did_you_mean(key, known)))
     for settings_class in classes:
         mine = {key: values[key] for key in ini.defaults if key in settings_class.keys()}
         for problem in settings_class.from_pairs(mine)[1]:
-            # What is missing here may stand in the section: _section_problems misses it.
-            if problem not in said and problem.key in ini.defaults:
-                said.add(problem)
+            # A key that is missing here may be in the section. If it is not, _section_problems() reports it.
+            if problem not in reported and problem.key in ini.defaults:
+                reported.add(problem)
                 yield _located(DEFAULT, ini.defaults[problem.key], problem)
 
 
 def _ineffective(ini: IniFile, classes: Iterable[type[Settings]]) -> Iterator[str]:
-    """A note for every key of Swift's that is accepted and does nothing here."""
+    """Yields a note for each of Swift's keys in [DEFAULT] that is accepted but has no effect."""
     known = frozenset(ServerSettings.keys()).union(*(settings_class.keys() for settings_class in classes))
     for key, entry in ini.defaults.items():
         if key in LEFT_ALONE and key not in known:
@@ -196,7 +206,7 @@ def _ineffective(ini: IniFile, classes: Iterable[type[Settings]]) -> Iterator[st
 
 
 def _unused(ini: IniFile, section: str, settings_class: type[Settings]) -> Iterator[str]:
-    """A note for every key of another program's that is accepted and does nothing here."""
+    """Yields a note for each key of another program that is accepted but has no effect."""
     known = settings_class.keys()
     for key, entry in ini.entries(section).items():
         if key in known and not known[key].metadata["is_used"]:
@@ -208,7 +218,7 @@ def _default_names(classes: Iterable[type[Settings]]) -> frozenset[str]:
 
 
 def _section_names(ini: IniFile, known: Sequence[str]) -> Iterator[ConfigProblem]:
-    """known: names besides those of PasteDeploy's sections."""
+    """Reports unknown sections. `known` has the valid names in addition to PasteDeploy's."""
     for section in ini.sections:
         kind, colon, _ = section.partition(":")
         if (colon and kind in _KINDS) or section in known or section.startswith((_POLICY_SECTIONS, _WATCHER_SECTIONS)):
@@ -218,13 +228,13 @@ def _section_names(ini: IniFile, known: Sequence[str]) -> Iterator[ConfigProblem
 
 
 def _in_other_case(key: str, entries: Mapping[str, Entry]) -> str:
-    """A hint for a missing key that stands in its section as Key or KEY."""
+    """Returns a hint if a missing key is present with different capitalization."""
     found = next((entry for name, entry in entries.items() if name.lower() == key), None)
     return f"line {found.line} has {found.key!r}: upper and lower case differ" if found is not None else ""
 
 
 def _literal(ini: IniFile) -> Iterator[str]:
-    """A note for every value with quotation marks or a comment, which elsewhere would not be part of it."""
+    """Yields a note for each value that contains quotation marks or a comment, which other formats would strip."""
     for section, entries in {DEFAULT: ini.defaults, **ini.sections}.items():
         for entry in entries.values():
             what = "its quotation marks" if is_quoted(entry.value) else "what follows #" if " #" in entry.value else ""

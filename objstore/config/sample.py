@@ -1,7 +1,7 @@
-"""The annotated samples in etc/, generated from the settings classes: python -m objstore.config.sample DIRECTORY
+"""The generator of the annotated samples in etc/: python -m objstore.config.sample DIRECTORY
 
-A sample shows every key, commented out, with its default; what stands uncommented is what a file needs at least. A test
-compares the files with what is generated here.
+A sample shows every key of the settings classes with its default, commented out. The uncommented lines are the minimum
+that a file needs. A test compares the files in etc/ with this module's output.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ _USERS = """
 
 
 def samples(known: Factories | None = None) -> dict[str, str]:
-    """File name to text, for every sample."""
+    """Returns the text of every sample, by file name."""
     factories = known or installed()
     texts = {f"{name}.conf-sample": _server(name, factories) for name in ROLE_PORTS if name != _CONSOLE}
     texts[f"{_CONSOLE}.conf-sample"] = _console(factories)
@@ -73,7 +73,7 @@ def _server(name: str, factories: Factories) -> str:
 
 
 def _console(factories: Factories) -> str:
-    """It has no filters."""
+    """Returns the console's sample, which has no filters."""
     server = _section("DEFAULT", ServerSettings, left_out=_STORAGE_KEYS)
     app = _paste_section("app:main", _CONSOLE, factories.settings_class(APP_GROUP, _CONSOLE))
     return "\n".join([_HEAD.format(title=_TITLES[_CONSOLE]), server, app])
@@ -102,7 +102,7 @@ def _paste_section(section: str, factory: str, settings: type[Settings] | None) 
 def _section(
     section: str, settings: type[Settings], lines: Sequence[str] = (), left_out: frozenset[str] = frozenset()
 ) -> str:
-    """A section's text: what the class says of itself, `lines` as they are, then every key."""
+    """Returns the text of a section: the class's docstring, the header, `lines` unchanged, and then every key."""
     text = list(_comment(_own_doc(settings)))
     text += [f"[{section}]", *lines]
     fields = [item for item in settings.keys().values() if item.name not in left_out and item.metadata["is_used"]]
@@ -122,7 +122,7 @@ def _keys(fields: Iterator[dataclasses.Field[object]]) -> Iterator[str]:
 
 
 def _own_doc(settings: type[Settings]) -> str:
-    """The docstring of a class; '' for the one that dataclass generates."""
+    """Returns the docstring of a class, or '' if it is the one that dataclass generates."""
     doc = settings.__doc__ or ""
     if settings is Settings or doc.startswith(f"{settings.__name__}("):
         return ""
@@ -134,7 +134,7 @@ def _comment(text: str) -> Iterator[str]:
 
 
 def main(argv: Sequence[str]) -> int:
-    """Write all samples into a directory."""
+    """Writes all samples to a directory."""
     if len(argv) != 1:
         print("usage: python -m objstore.config.sample DIRECTORY", file=sys.stderr)
         return 2

@@ -1,6 +1,7 @@
-"""[DEFAULT] of a server's ini file: where it listens, how many processes it has, what it writes to its log.
+"""The [DEFAULT] section of a server's ini file: its address, worker processes and logging.
 
-Names and defaults are Swift's; the keys of `LEFT_ALONE` are accepted from an existing file and have no effect here.
+The names and defaults are Swift's. The keys in IGNORED_SWIFT_KEYS are accepted in existing files but have no effect
+here.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ ROLE_PORTS = {
     "console": 8090,
 }
 FOR_PEOPLE = ("proxy-server", "console")
-"""Roles that belong to no storage node: clients talk to them."""
+"""The roles that clients connect to, which belong to no storage node."""
 
 LEFT_ALONE = frozenset(
     """
@@ -33,7 +34,8 @@ LEFT_ALONE = frozenset(
     conn_timeout node_timeout http_timeout fallocate_reserve container_update_timeout auto_create_account_prefix
     """.split()
 )
-"""Swift's other [DEFAULT] keys. An app that knows one of them checks its value; nobody reports it as unknown."""
+"""Swift's other [DEFAULT] keys. They are never reported as unknown, and an application that defines one checks its
+value."""
 
 
 ADMIT_ALL = "all"
@@ -67,7 +69,7 @@ networks = Kind(_networks, "addresses and networks like 10.0.0.5 10.1.0.0/16")
 
 @dataclass(frozen=True)
 class ServerSettings(PrioritySettings, StatsdSettings):
-    """[DEFAULT]: the process. Filters and the application may have keys of their own here too."""
+    """Settings of the server process. Settings of the filters and the application may also be given here."""
 
     bind_ip: str = setting("0.0.0.0", text, "The address to listen on.")
     bind_port: int = setting(

@@ -1,12 +1,12 @@
-"""Typed settings: one frozen dataclass per ini section, a field per key, its meaning beside its default.
+"""Typed settings, with one frozen dataclass for each ini section and one documented field for each key.
 
     @dataclass(frozen=True)
     class HealthcheckSettings(Settings):
-        disable_path: str = setting("", text, "Answer 503 while a file of this path exists.")
+        disable_path: str = setting("", text, "Return 503 while a file exists at this path.")
 
-from_pairs() reads a section's text pairs and returns the settings together with every problem found; nobody stops at
-the first. The samples in etc/ are generated from the same fields. Nothing is read lazily: a wrong value is known before
-a server starts.
+from_pairs() parses a section's strings, and returns the settings together with all problems, not only the first. The
+samples in etc/ are generated from the same fields. Nothing is parsed lazily, so an invalid value is found before a
+server starts.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Any, ClassVar, Self, TypeVar
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing wrong with one key. `expected` finishes the sentence 'expected …'; `hint` is a next step or ''."""
+    """One problem with one key. `expected` completes the phrase 'expected …', and `hint` is a next step or ''."""
 
     key: str
     value: str
@@ -31,19 +31,22 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """How the text of a setting is read. `parse` raises ValueError; `expected` says what it accepts."""
+    """The type of a setting. `parse` converts its text or raises ValueError, and `expected` describes the valid
+    values."""
 
     parse: Callable[[str], Any]
     expected: str
 
 
 def setting(default: str, kind: Kind, doc: str, *, advanced: bool = False, is_used: bool = True) -> Any:
-    """A field of a Settings class. default is text as it would stand in the file; it must parse.
+    """Returns a field for a Settings class.
 
-    advanced: the sample shows it in a second block, below what most operators touch. is_used: see unused().
+    default: The default as it would be written in the file. It must parse.
+    advanced: If true, the sample lists the key in a second block, below the commonly changed ones.
+    is_used: See unused().
     """
     kind.parse(default)
-    # A factory, because a parsed value may be a dict, which dataclass refuses as a default.
+    # Use a factory, because a parsed value may be a dict, which dataclass refuses as a default.
     return field(
         default_factory=lambda: kind.parse(default),
         metadata={"default": default, "kind": kind, "doc": doc, "advanced": advanced, "is_used": is_used},
@@ -51,26 +54,32 @@ def setting(default: str, kind: Kind, doc: str, *, advanced: bool = False, is_us
 
 
 def unused(why: str, default: str = "") -> Any:
-    """A field for a key that another program's section of this name may have, and that means nothing here. It stops no
-    start: the report names it, with the reason. Samples leave it out."""
+    """Returns a field for a key that another program defines in a section of this name, and that has no effect here.
+
+    The key does not prevent a start. The configuration report lists it with the reason `why`, and the samples omit it.
+    """
     return setting(default, text, why, advanced=True, is_used=False)
 
 
 @dataclass(frozen=True)
 class Settings:
-    """Base of all sections. Keys are field names; WILDCARDS are prefixes of free keys kept as text in `extra`."""
+    """The base class of all sections. Keys are field names, and keys with a prefix in WILDCARDS are kept as text in
+    `extra`."""
 
     WILDCARDS: ClassVar[tuple[str, ...]] = ()
     OF_NEW_CLUSTER: ClassVar[Mapping[str, str]] = {}
-    """Of a daemon: what the files of a new cluster say in its section. Defaults are Swift's, for large clusters. The
-    owner of a new one watches: what failed is repaired within seconds, and an idle pass costs next to nothing. {kind}
-    is that of the server, {rsync} what the modules of the node's rsync daemon lie under."""
+    """The values that a new cluster's files set in a daemon's section.
+
+    The defaults are Swift's, which suit large clusters. In a new cluster, failures should be repaired within seconds,
+    and an idle pass costs almost nothing. {kind} expands to the kind of server, and {rsync} to the base URL of the
+    node's rsync modules.
+    """
     OF_ONE_MACHINE: ClassVar[Mapping[str, str]] = {}
-    """The same, where all nodes of the cluster are on one machine: its owner wants to work with it."""
+    """Additional values for a cluster whose nodes all run on one machine, which its owner also needs for other work."""
     extra: Mapping[str, str] = field(default_factory=dict, kw_only=True)
 
     @classmethod
-    @functools.cache  # A file is checked by asking for them hundreds of times.
+    @functools.cache  # Checking a file calls this hundreds of times.
     def keys(cls) -> Mapping[str, dataclasses.Field[Any]]:
         return {item.name: item for item in dataclasses.fields(cls) if "kind" in item.metadata}
 
@@ -78,9 +87,9 @@ class Settings:
     def from_pairs(
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
     ) -> tuple[Self, list[Problem]]:
-        """The settings of a section and its problems; a key with a problem keeps its default.
+        """Returns the settings of a section and its problems. A key with a problem keeps its default.
 
-        ignore: keys that belong to somebody else (PasteDeploy's `use`, or [DEFAULT] keys of other sections).
+        ignore: Keys that belong elsewhere, such as PasteDeploy's `use` or the [DEFAULT] keys of other sections.
         """
         known, values, extra, problems = cls.keys(), {}, {}, []
         for key, text in pairs.items():
@@ -99,7 +108,7 @@ class Settings:
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """A hint for a name that is not one of the known ones; "" when none of them is like it."""
+    """Returns a hint that suggests the closest known name, or "" if none is similar."""
     by_lower = {each.lower(): each for each in known}
     if name.lower() in by_lower:
         return f"did you mean {by_lower[name.lower()]!r}? Upper and lower case differ"
@@ -108,19 +117,19 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
 
 
 def is_quoted(value: str) -> bool:
-    """Whether all of a value stands in quotation marks, which mean nothing in ini files: they are part of it."""
+    """Returns whether a whole value is in quotation marks, which an ini file treats as part of the value."""
     bare = value.strip()
     return len(bare) > 1 and bare[0] in "\"'" and bare.find(bare[0], 1) == len(bare) - 1
 
 
 def _hint(error: ValueError) -> str:
-    """What a parser adds to `expected`; Python's own words about literals add nothing."""
-    said = str(error)
-    return "" if said.startswith(("invalid literal", "could not convert")) else said
+    """Returns a parser's addition to `expected`. Python's own messages about invalid literals are dropped."""
+    message = str(error)
+    return "" if message.startswith(("invalid literal", "could not convert")) else message
 
 
 def number(least: int, most: int | None = None) -> Kind:
-    """A whole number, `least` to `most` inclusive."""
+    """Returns the type of an integer from `least` to `most` inclusive."""
 
     def parse(text: str) -> int:
         value = int(text)
@@ -134,7 +143,7 @@ def number(least: int, most: int | None = None) -> Kind:
 
 
 def decimal(least: float, most: float | None = None) -> Kind:
-    """A finite number, `least` to `most` inclusive; seconds, factors, percentages."""
+    """Returns the type of a finite number from `least` to `most` inclusive, for seconds, factors and percentages."""
 
     def parse(text: str) -> float:
         value = float(text)
@@ -166,8 +175,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def reads(settings_class: type[Settings]) -> Callable[[F], F]:
-    """@reads(HealthcheckSettings) on a factory: the settings of its section, for who checks files before anything is
-    built (factories.py)."""
+    """Returns a decorator that declares a factory's settings class, as in @reads(HealthcheckSettings).
+
+    The declaration lets files be checked before anything is built (factories.py).
+    """
 
     def mark(factory: F) -> F:
         vars(factory)["settings_class"] = settings_class

@@ -1,7 +1,7 @@
-"""log_statsd_…: where counters and timings are sent, if anywhere. Names and defaults are Swift's.
+"""The log_statsd_… settings, which select where counters and timings are sent. The names and defaults are Swift's.
 
-In [DEFAULT] of a server's file, for the server and its daemons; a daemon's section, and that of proxy-logging, may say
-otherwise. What is sent is listed in doc/operations/metrics.md.
+In [DEFAULT] of a server's file they apply to the server and its daemons. The section of a daemon or of proxy-logging
+can override them. doc/operations/metrics.md lists the metrics.
 """
 
 from __future__ import annotations

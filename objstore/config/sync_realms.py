@@ -1,11 +1,11 @@
-"""container-sync-realms.conf beside swift.conf: the keys and clusters of every realm, read again when it changes.
+"""container-sync-realms.conf, beside swift.conf: the keys and clusters of every realm.
 
     [realm name]
-    key = …                      signs and is accepted
-    key2 = …                     accepted too, while keys are exchanged
+    key = …                      signs requests and is accepted
+    key2 = …                     is also accepted, during a key rotation
     cluster_<name> = https://host/v1/
 
-See doc/formats/servers.md. A file that cannot be read leaves the realms as they were.
+The file is reloaded when it changes. If it cannot be read, the previous realms stay in use. See doc/formats/servers.md.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from objstore.core.sync_realms import Realm, Realms
 
 FILE_NAME = "container-sync-realms.conf"
 _CLUSTER = "cluster_"
-_LOOK_EVERY_S = 5.0
+_CHECK_INTERVAL_S = 5.0
 _log = logging.getLogger("objstore.container-sync")
 
 
 def load_realms(path: Path) -> Realms:
-    """No file is no realms. Raises ConfigError."""
+    """Reads the realms from a file. A missing file means no realms. Raises ConfigError."""
     if not path.is_file():
         return Realms()
     ini, realms, problems = read_ini(path), {}, []
@@ -55,22 +55,22 @@ def load_realms(path: Path) -> Realms:
 
 
 class LiveRealms:
-    """The realms of a directory, as its file says now."""
+    """The current realms of a directory, reloaded when the file changes."""
 
     def __init__(self, swift_dir: Path, monotonic: Callable[[], float] = time.monotonic) -> None:
-        """Raises ConfigError: a server does not start with a file that it cannot use."""
+        """Loads the realms. Raises ConfigError, so that a server does not start with an invalid file."""
         self._path = swift_dir / FILE_NAME
         self._monotonic = monotonic
-        self._signature = self._look()
-        self._looked_s = monotonic()
+        self._signature = self._read_signature()
+        self._checked_s = monotonic()
         self._realms = load_realms(self._path)
 
     @property
     def current(self) -> Realms:
         now_s = self._monotonic()
-        if now_s - self._looked_s >= _LOOK_EVERY_S:
-            self._looked_s = now_s
-            signature = self._look()
+        if now_s - self._checked_s >= _CHECK_INTERVAL_S:
+            self._checked_s = now_s
+            signature = self._read_signature()
             if signature != self._signature:
                 self._signature = signature
                 self._reload()
@@ -82,7 +82,7 @@ class LiveRealms:
         except ConfigError as error:
             _log.error("%s: left as it was: %s", self._path, error)
 
-    def _look(self) -> tuple[int, ...] | None:
+    def _read_signature(self) -> tuple[int, ...] | None:
         try:
             status = os.stat(self._path)
         except OSError:

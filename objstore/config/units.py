@@ -1,12 +1,11 @@
-"""The systemd units in etc/systemd, one per server and daemon and for the agent, and a target that is a storage node;
-generated:
+"""The generator of the systemd units in etc/systemd: python -m objstore.config.units etc/systemd
 
-    python -m objstore.config.units etc/systemd
+There is one unit for each server, each daemon and the agent, and a target for a whole storage node. A unit can write
+only to the drives and the recon cache, and the agent also to its node's directory. It has no capabilities, and sees no
+home directories or device files.
 
-A unit may write to the disks and the recon cache and to nothing else (the agent: to its node's directory too), has no
-capabilities, and sees no home directories or devices. Everything a unit needs is announced by sd_notify: READY,
-RELOADING (SIGHUP), STOPPING, and WATCHDOG from the process whose loop must turn, which is a child of the main one
-(NotifyAccess=all).
+The processes report their state through sd_notify: READY, RELOADING (on SIGHUP), STOPPING and WATCHDOG. WATCHDOG comes
+from the process that runs the event loop, which is a child of the main process, hence NotifyAccess=all.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from objstore.config.server import FOR_PEOPLE, ROLE_PORTS
 NODE_TARGET = "objstore-node.target"
 _AGENT = "agent"
 _DIRECTORY = "/var/lib/objstore"
-"""Of `objstore join`."""
+"""The directory that `objstore join` is given on such a node."""
 _SERVER_STOP_S = 60
 _DAEMON_STOP_S = 10
 _HEAD = "# Generated (python -m objstore.config.units etc/systemd): put changes into a drop-in (systemctl edit).\n"
@@ -80,8 +79,9 @@ WantedBy={wanted_by}
 """
 
 _AFTER_AGENT = f" objstore-{_AGENT}.service"
-"""On a node of several machines the agent's start gives the node's directory to the user, and makes the recon cache in
-it: ReadWritePaths= passes over what is not there yet. Elsewhere there is no agent, and nothing is waited for."""
+"""In a multi-node cluster, starting the agent gives the node's directory to the service user and creates the recon
+cache in it. That must happen first, because ReadWritePaths= skips paths that do not exist. Without an agent, nothing is
+waited for."""
 
 _BACKGROUND = """\
 # Background work gives way to requests.
@@ -90,12 +90,12 @@ IOSchedulingClass=best-effort
 IOSchedulingPriority=6
 """
 
-_ROOM = """\
+_WRITABLE_PATHS = """\
 # Room to write: the disks, the recon cache, and nothing else. A log_file needs a ReadWritePaths= of its own.
 ReadWritePaths=-/srv/node -{directory}/cache
 CacheDirectory=swift"""
 
-_ROOM_OF_AGENT = """\
+_AGENT_WRITABLE_PATHS = """\
 # Room to write: the node's directory, which belongs to the user then, and the disks, for drives that are to join.
 ReadWritePaths=-/srv/node
 StateDirectory=objstore"""
@@ -113,7 +113,7 @@ WantedBy=multi-user.target
 
 
 def units(known: Factories | None = None) -> dict[str, str]:
-    """File name to text, for every unit."""
+    """Returns the text of every unit, by file name."""
     daemons = (known or installed()).names(DAEMON_GROUP)
     texts = {f"objstore-{role}.service": _server(role) for role in ROLE_PORTS}
     texts |= {f"objstore-{name}.service": _daemon(name) for name in daemons}
@@ -130,7 +130,7 @@ def _server(role: str) -> str:
         argument=f"/etc/swift/{role}.conf",
         after=_AFTER_AGENT,
         condition="",
-        room=_ROOM.format(directory=_DIRECTORY),
+        room=_WRITABLE_PATHS.format(directory=_DIRECTORY),
         part_of=f"PartOf={NODE_TARGET}\n" if is_of_node else "",
         stop_s=_SERVER_STOP_S,
         priority="",
@@ -144,7 +144,7 @@ def _daemon(name: str) -> str:
         argument=f"/etc/swift/{name.partition('-')[0]}-server.conf",
         after=_AFTER_AGENT,
         condition="",
-        room=_ROOM.format(directory=_DIRECTORY),
+        room=_WRITABLE_PATHS.format(directory=_DIRECTORY),
         part_of=f"PartOf={NODE_TARGET}\n",
         stop_s=_DAEMON_STOP_S,
         priority=_BACKGROUND,
@@ -158,7 +158,7 @@ def _agent() -> str:
         argument=_DIRECTORY,
         after="",
         condition=f"ConditionPathExists={_DIRECTORY}/etc/cluster.json\n",
-        room=_ROOM_OF_AGENT,
+        room=_AGENT_WRITABLE_PATHS,
         part_of=f"PartOf={NODE_TARGET}\n",
         stop_s=_DAEMON_STOP_S,
         priority="",
@@ -167,7 +167,7 @@ def _agent() -> str:
 
 
 def main(argv: Sequence[str]) -> int:
-    """Write all units into a directory."""
+    """Writes all units to a directory."""
     if len(argv) != 1:
         print("usage: python -m objstore.config.units DIRECTORY", file=sys.stderr)
         return 2

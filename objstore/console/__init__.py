@@ -1,5 +1,5 @@
-"""The browser console: a server of its own, whose pages are clients of the cluster's public API.
+"""The browser console: a separate server whose pages are clients of the cluster's Swift API.
 
-Its origin never serves a stored object, so that no page of a user can reach what an administrator's token is for. The
-pages (pages/) are files as they stand here. What they ask of this server begins with /api/v1/ (app.py).
+The console's origin never serves a stored object, so a user's page cannot obtain an administrator's token. The files in
+pages/ are served without a build step. Their requests to this server begin with /api/v1/ (app.py).
 """

@@ -1,12 +1,12 @@
-"""The WSGI application of the console: its pages, and what they ask of this server.
+"""The console's WSGI application, which serves the pages and their API.
 
     GET  /                     the pages and their files (page_files.py)
-    GET  /api/v1/storage       where the storage API is
-    POST /api/v1/logins        a token of Keystone
-    POST /api/v1/links         the signature of a link that expires
-    …    /api/v1/…             for who administers all accounts (callers.py): the cluster, its users and keys
+    GET  /api/v1/storage       the address of the Swift API
+    POST /api/v1/logins        a Keystone token
+    POST /api/v1/links         the signature of a temporary URL
+    …    /api/v1/…             the cluster, its users and keys, for cluster administrators (callers.py)
 
-doc/operations/console.md has the API for people. Answers are JSON; an error is {"error": text} with a status.
+doc/operations/console.md documents the API. Responses are JSON. An error has a status and the body {"error": text}.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ _BODY_MAX = 16_384
 _PATH_MAX = 4096
 _KEY_MAX = 1024
 _THREADS = 4
-"""Administrators who wait for disks and other nodes at once."""
-_FOR_ALL = {"x-content-type-options": "nosniff", "referrer-policy": "no-referrer"}
+"""Maximum number of concurrent administrative requests, which may wait for drives and other nodes."""
+_SECURITY_HEADERS = {"x-content-type-options": "nosniff", "referrer-policy": "no-referrer"}
 _log = logging.getLogger("objstore.console")
 
 
@@ -62,8 +62,11 @@ class ConsoleApp:
         keystone: KeystoneLogin | None,
         directory: ClusterDirectory | None,
     ) -> None:
-        """keystone: None where the proxy asks none. directory: of the cluster that administrators see; None: they see
-        none."""
+        """Stores the dependencies.
+
+        keystone: None if the proxy does not use Keystone.
+        directory: The cluster that administrators see, or None to disable administration.
+        """
         self._pages = pages
         self._endpoint = endpoint
         self._callers = callers
@@ -78,7 +81,7 @@ class ConsoleApp:
             response = self._respond(request)
         except Exception as error:  # The request boundary.
             response = _error(error, request)
-        response.headers |= _FOR_ALL
+        response.headers |= _SECURITY_HEADERS
         return response(environ, start_response)
 
     def _respond(self, request: Request) -> Response:
@@ -88,11 +91,15 @@ class ConsoleApp:
             return ROUTES[method, path](self, request)
         if (method, path) in ADMINISTRATION:
             return self._administer(request, ADMINISTRATION[method, path], name)
-        allowed = ["GET"] if path in self._pages else [way for way, each in (*ROUTES, *ADMINISTRATION) if each == path]
+        allowed = (
+            ["GET"]
+            if path in self._pages
+            else [route_method for route_method, each in (*ROUTES, *ADMINISTRATION) if each == path]
+        )
         if not allowed:
-            return _said(HTTPStatus.NOT_FOUND, "there is no such page")
+            return _error_response(HTTPStatus.NOT_FOUND, "there is no such page")
         if method not in allowed:
-            refusal = _said(HTTPStatus.METHOD_NOT_ALLOWED, f"expected {', '.join(allowed)}")
+            refusal = _error_response(HTTPStatus.METHOD_NOT_ALLOWED, f"expected {', '.join(allowed)}")
             refusal.headers["allow"] = ", ".join(allowed)
             return refusal
         return self._pages.respond(request, self._storage_url(request))
@@ -106,32 +113,32 @@ class ConsoleApp:
 
     def log_in(self, request: Request) -> Response:
         if self._keystone is None:
-            return _said(HTTPStatus.NOT_FOUND, "users of this cluster log in at its proxy")
+            return _error_response(HTTPStatus.NOT_FOUND, "users of this cluster log in at its proxy")
         try:
             return _json(self._keystone.log_in(Fields.parse(_body(request), "body")))
         except Refused as error:
-            return _said(error.status, str(error))
+            return _error_response(error.status, str(error))
 
     def link(self, request: Request) -> Response:
-        """Browsers have HMAC only for pages that came by https, or from their own machine."""
+        """Signs a temporary URL. Browsers offer HMAC only to pages that are served over HTTPS or from localhost."""
         fields = Fields.parse(_body(request), "body")
         path, key = fields.long_text("path", _PATH_MAX), fields.text("key", _KEY_MAX)
         return _json({"query": signed_query("GET", path, fields.number("expires", 1), key, "sha256")})
 
-    def _administer(self, request: Request, answer: Callable[[Asked], object], name: str) -> Response:
+    def _administer(self, request: Request, handler: Callable[[Asked], object], name: str) -> Response:
         caller = self._callers.who(request.environ)
         if caller.status != HTTPStatus.OK:
-            return _said(caller.status, "expected the token of a user in X-Auth-Token")
+            return _error_response(caller.status, "expected the token of a user in X-Auth-Token")
         if not caller.is_administrator:
-            return _said(HTTPStatus.FORBIDDEN, "only who administers all accounts may see the cluster")
+            return _error_response(HTTPStatus.FORBIDDEN, "only who administers all accounts may see the cluster")
         if self._directory is None:
-            return _said(HTTPStatus.NOT_FOUND, "this console has no cluster_directory in its file")
-        asked = Asked(self._directory, caller.name, self._pace, name, _body(request))
+            return _error_response(HTTPStatus.NOT_FOUND, "this console has no cluster_directory in its file")
+        admin_request = Asked(self._directory, caller.name, self._pace, name, _body(request))
         try:
-            # Disks and other nodes may stall.
-            return _json(self._threads.run(answer, asked))
+            # Run in a native thread, because drives and other nodes may stall.
+            return _json(self._threads.run(handler, admin_request))
         except Refused as error:
-            return _said(error.status, str(error))
+            return _error_response(error.status, str(error))
         except (DomainError, ChangeRefused, UserError, ConfigError) as error:
             return _json(refusal_to_json(error), status_of(error) or HTTPStatus.CONFLICT)
 
@@ -164,15 +171,15 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[Asked], object]] = {
     ("POST", "/api/v1/access-keys"): user_requests.make_access_key,
     ("DELETE", "/api/v1/access-keys/ID"): user_requests.revoke_access_key,
 }
-"""For who administers all accounts. A last part in capitals stands for any text."""
+"""The routes for cluster administrators. A last segment in capitals matches any text."""
 _WITH_NAMES = {path.rpartition("/")[0]: path for _, path in ADMINISTRATION if path.rpartition("/")[2].isupper()}
 
 
 def _route(wsgi_path: str) -> tuple[str, str]:
-    """(path as the tables have it, the text in place of its last part)."""
-    for beginning, path in _WITH_NAMES.items():
-        if wsgi_path.startswith(f"{beginning}/"):
-            return path, text_of(wsgi_path[len(beginning) + 1 :])
+    """Returns the path as it appears in the route tables, and the text that matched its last segment."""
+    for prefix, path in _WITH_NAMES.items():
+        if wsgi_path.startswith(f"{prefix}/"):
+            return path, text_of(wsgi_path[len(prefix) + 1 :])
     return wsgi_path, ""
 
 
@@ -180,12 +187,12 @@ def _json(value: object, status: int = HTTPStatus.OK) -> Response:
     return Response(status, {"content-type": JSON, "cache-control": "no-store"}, json.dumps(value).encode())
 
 
-def _said(status: int, text: str) -> Response:
+def _error_response(status: int, text: str) -> Response:
     return _json({"error": text}, status)
 
 
 def _body(request: Request) -> bytes:
-    """Raises BodyTooLarge, before more than that was read."""
+    """Reads the request body. Raises BodyTooLarge as soon as it exceeds the limit."""
     body = request.body.read(_BODY_MAX + 1)
     if len(body) > _BODY_MAX:
         raise BodyTooLarge(_BODY_MAX)
@@ -195,14 +202,14 @@ def _body(request: Request) -> bytes:
 def _error(error: Exception, request: Request) -> Response:
     status = status_of(error)
     if status is not None:
-        return _said(status, str(error))
+        return _error_response(status, str(error))
     _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
-    return _said(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; the console's log says more")
+    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; the console's log says more")
 
 
 @reads(ConsoleSettings)
 def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp:
-    """paste.app_factory. Raises ConfigError with every problem."""
+    """Builds the application (paste.app_factory). Raises ConfigError with every problem."""
     settings = settings_for(ConsoleSettings, global_conf, local_conf)
     proxy = glance_at(_proxy_conf(settings, global_conf), "proxy-server", PROXY_NODE)
     scheme = "https" if proxy.settings.cert_file else "http"

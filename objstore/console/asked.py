@@ -1,4 +1,4 @@
-"""What an administrator asks of the console's API: the request as those see it who answer it, in a native thread."""
+"""An administrator's request to the console's API, as its handler receives it in a native thread."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from objstore.cluster.strict_json import Fields
 
 
 class Refused(Exception):
-    """It is not done; the text says why."""
+    """The request is refused with this status. The message gives the reason."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(text)
@@ -19,8 +19,12 @@ class Refused(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """author: who asks. pace: of partitions that move, as this server has seen it. name: the last part of the path,
-    where the route has one that is any text."""
+    """An authenticated administrative request.
+
+    author: The name of the administrator.
+    pace: The rate at which this server has seen partitions move.
+    name: The last segment of the path, if the route has a variable one.
+    """
 
     directory: ClusterDirectory
     author: str
@@ -29,5 +33,5 @@ class Asked:
     body: bytes = b""
 
     def fields(self) -> Fields:
-        """Of the body. Raises BadFields."""
+        """Parses the body. Raises BadFields."""
         return Fields.parse(self.body, "body")

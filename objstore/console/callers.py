@@ -1,7 +1,7 @@
-"""Who asks the console's own API: said by the auth filters of the proxy's pipeline, from the same token.
+"""Authentication of requests to the console's API, by the auth filters of the proxy's pipeline and with the same token.
 
-They stand in this process as they do in the proxy's, from the same file, around a small application that keeps what
-they have found out. So tempauth, LDAP and Keystone work alike, and a user who is removed is out here as well.
+The filters are loaded from the proxy's file into this process, around a stub application. tempauth, LDAP and Keystone
+therefore work as they do in the proxy, and a user who is removed loses access to the console too.
 """
 
 from __future__ import annotations
@@ -18,15 +18,18 @@ from objstore.http.status import HTTPStatus
 from objstore.middleware.pipeline import canonical
 
 _FILTERS = ("memcache", "authtoken", "keystoneauth", "ldapauth", "tempauth")
-"""The first is where tokens may be kept."""
+"""The filters to load. memcache is included because it may store tokens."""
 _WITH_KEYS = frozenset({"ldapauth", "tempauth"})
 _OF_THE_REQUEST = ("HTTP_X_AUTH_TOKEN", "REMOTE_ADDR", "wsgi.url_scheme", "wsgi.input", "wsgi.errors")
 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """status: OK; UNAUTHORIZED for who has no good token; what a filter answered that cannot tell at the moment. name:
-    account:user, or Keystone's name of a user."""
+    """The result of authenticating a request.
+
+    status: OK, UNAUTHORIZED if there is no valid token, or the status of a filter that currently cannot decide.
+    name: The user as account:user, or the Keystone user name.
+    """
 
     status: int
     is_administrator: bool = False
@@ -34,42 +37,42 @@ class Caller:
 
 
 class Callers:
-    """have_keys: people may log in at the proxy itself, with a user and key."""
+    """The proxy's auth filters. `have_keys` is true if users can log in at the proxy with a user name and key."""
 
     def __init__(self, proxy: IniFile) -> None:
-        """proxy: its file. Raises ConfigError."""
+        """Loads the filters from the proxy's file. Raises ConfigError."""
         names = [name for name in pipeline(proxy)[:-1] if canonical(name) in _FILTERS]
         self.have_keys = not _WITH_KEYS.isdisjoint(map(canonical, names))
         self._pipeline: WSGIApp = load_filters(proxy, names, _passed)
 
     def who(self, environ: Environ) -> Caller:
-        """environ: of a request to the console, which is left as it is."""
-        asked = {key: environ[key] for key in _OF_THE_REQUEST if key in environ}
-        asked |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": ""}
-        said: list[int] = []
+        """Authenticates a request to the console without modifying its environ."""
+        subrequest = {key: environ[key] for key in _OF_THE_REQUEST if key in environ}
+        subrequest |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": ""}
+        statuses: list[int] = []
 
         def start_response(status: str, *_: object) -> None:
-            said[:] = [int(status.split()[0])]
+            statuses[:] = [int(status.split()[0])]
 
-        for _ in self._pipeline(asked, start_response):
+        for _ in self._pipeline(subrequest, start_response):
             pass
-        if said != [HTTPStatus.OK]:
-            return Caller(said[0])
-        name = _name(asked)
-        return Caller(HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED, bool(asked.get(RESELLER)), name)
+        if statuses != [HTTPStatus.OK]:
+            return Caller(statuses[0])
+        name = _name(subrequest)
+        return Caller(HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED, bool(subrequest.get(RESELLER)), name)
 
 
 def _name(environ: Environ) -> str:
-    """Of who asks, as the filters have found out; "" for nobody."""
+    """Returns the name of the user that the filters authenticated, or "" if there is none."""
     identity: Identity | None = environ.get(IDENTITY)
     if identity is not None:
         return identity.user_name or identity.user_id
-    # tempauth says all groups, of which no account has a colon: the first with one is account:user.
+    # tempauth lists all groups. Account names have no colon, so the first group with one is account:user.
     groups = (environ.get(REMOTE_USER) or "").split(",")
     return next((group for group in groups if ":" in group), groups[0])
 
 
 def _passed(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-    """Stands where the proxy would: whoever comes here was not refused."""
+    """Takes the place of the proxy. A request that reaches it was not refused by any filter."""
     start_response("200 OK", [])
     return ()

@@ -1,4 +1,4 @@
-"""What administrators ask about the cluster as a whole."""
+"""Handlers for administrators' requests about the cluster as a whole."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ from objstore.runtime import control
 
 
 def status(asked: Asked) -> Mapping[str, Any]:
-    """Of all machines. Raises Refused when nothing runs in the directory."""
+    """Returns the status of all nodes. Raises ConsoleRefused if the cluster in the directory is not running."""
     try:
         found = cluster_report(asked.directory)
     except control.NotRunning as error:
         raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
     steps = ""
-    # What is wrong with rings and files is among the reasons.
+    # The health problems already include errors in the rings and files.
     with contextlib.suppress(DomainError, ConfigError, OSError):
         steps = steps_text(Rings(asked.directory))
     leaving = {(node["name"], drive["name"]): drive["leaving"] for node in found["nodes"] for drive in node["drives"]}
@@ -47,7 +47,7 @@ def status(asked: Asked) -> Mapping[str, Any]:
 
 
 def rings(asked: Asked) -> Mapping[str, Any]:
-    """The facts of `objstore ring status`, and what each drive has."""
+    """Returns the data of `objstore ring status`, and each drive's share of the partitions."""
     known = Rings(asked.directory)
     found = ring_status(known)
     for ring in found["rings"]:
@@ -56,12 +56,13 @@ def rings(asked: Asked) -> Mapping[str, Any]:
 
 
 def processes(asked: Asked) -> Mapping[str, Any]:
-    """Of the console's own directory: what `objstore status DIR --json` says."""
+    """Returns the output of `objstore status DIR --json` for the console's own directory."""
     return status_json(asked.directory, ask_supervisor(asked.directory, {"do": "status"}))
 
 
 def requests(asked: Asked) -> Mapping[str, Any]:
-    """Of clients to all proxies, in the last 24 hours. The last part of the path: minutes together."""
+    """Returns the request statistics of all proxies for the last 24 hours. The last path segment is the interval in
+    minutes."""
     step = int(asked.name) if asked.name.isascii() and asked.name.isdigit() else STEP if not asked.name else 0
     if not step or step % STEP or MINUTES % step:
         raise BadFields(f"expected a multiple of {STEP} minutes, by which a day can be divided")

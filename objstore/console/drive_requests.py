@@ -1,6 +1,6 @@
-"""What administrators ask about drives: what a change of them would move, and to have it done.
+"""Handlers that plan and apply changes of drives.
 
-The fields of a change are those of a ChangeRequest; `action`, `node` and `drive` are enough for most.
+The body has the fields of a ChangeRequest. Most changes need only `action`, `node` and `drive`.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from objstore.console.asked import Asked
 
 _NAME_MAX = 255
 _BYTES_PER_S = 50e6
-"""What a drive is taken to copy beside its clients, as by `objstore drive`."""
+"""The assumed copy rate of a drive that also serves clients, the same as in `objstore drive`."""
 
 
 def plan(asked: Asked) -> Mapping[str, Any]:
-    """Nothing is changed."""
+    """Returns the plan for a change without applying it."""
     change = _change(asked)
     rings, planned = change.rings, change.plan()
     found = planned.plan
@@ -46,16 +46,17 @@ def plan(asked: Asked) -> Mapping[str, Any]:
 
 
 def apply(asked: Asked) -> Mapping[str, Any]:
-    """`version`: of the plan that somebody has seen. Raises VersionConflict when the rings have changed since."""
+    """Applies a change. `version` is that of the plan shown to the user. Raises VersionConflict if the rings have
+    changed since."""
     version, change = asked.fields().number("version"), _change(asked)
     change.prepare()
     return {"version": change.apply(version)}
 
 
-def _change(asked: Asked) -> LocalChange:
-    """Raises BadFields, and what drive_changes.wanted() does."""
-    rings = Rings(asked.directory)
-    return LocalChange(rings, drive_changes.wanted(rings, _request(asked.fields())), asked.author)
+def _change(request: Asked) -> LocalChange:
+    """Parses the change. Raises BadFields and the errors of drive_changes.wanted()."""
+    rings = Rings(request.directory)
+    return LocalChange(rings, drive_changes.wanted(rings, _request(request.fields())), request.author)
 
 
 def _request(fields: Fields) -> ChangeRequest:

@@ -1,4 +1,4 @@
-"""Where a page finds the storage API: a configured address, or the page's own host with the proxy's port. Pure."""
+"""The address of the Swift API for the pages: either a configured one, or the page's own host with the proxy's port."""
 
 from __future__ import annotations
 
@@ -9,20 +9,22 @@ from objstore.config.settings import Kind
 from objstore.core.errors import BadRequest
 
 _HOST = re.compile(r"(?P<name>[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252})|\[[0-9A-Fa-f:.]{2,45}\])(?::[0-9]{1,5})?")
-"""It becomes part of a Content-Security-Policy: nothing that could end a word there."""
+"""The host becomes part of a Content-Security-Policy header, so it must contain no character that ends a token
+there."""
 _URL = re.compile(rf"https?://{_HOST.pattern}/?")
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """configured: as in the settings, "" for none. scheme, port: of the proxy."""
+    """The configured address, or "" if there is none, and the proxy's scheme and port."""
 
     configured: str
     scheme: str
     port: int
 
     def seen_from(self, host: str) -> str:
-        """The URL, without a path. host: the Host header of a page's request. Raises BadRequest."""
+        """Returns the API's URL, without a path, for a page that was requested with this Host header. Raises
+        BadRequest."""
         if self.configured:
             return self.configured
         found = _HOST.fullmatch(host)

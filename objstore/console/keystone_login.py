@@ -1,4 +1,4 @@
-"""Logs people in at Keystone, where the proxy believes it: a page may ask nobody but the console and the proxy."""
+"""Keystone login on behalf of the pages, which may connect only to the console and the proxy."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _DEFAULT_DOMAIN = {"id": "default"}
 
 
 class KeystoneLogin:
-    """auth_url: Keystone's address. outgoing: used by green threads only."""
+    """A client of the Keystone at `auth_url`. `outgoing` is used only from green threads."""
 
     def __init__(self, auth_url: str, outgoing: Outgoing) -> None:
         self._auth_url = auth_url
@@ -29,7 +29,7 @@ class KeystoneLogin:
 
     @classmethod
     def of_proxy(cls, ini: IniFile) -> KeystoneLogin | None:
-        """None where the proxy asks no Keystone."""
+        """Returns a client of the Keystone that the proxy uses, or None if it uses none."""
         name = next((name for name in pipeline(ini) if canonical(name) == "authtoken"), None)
         section = None if name is None else section_of(ini, name, is_app=False)
         if section is None:
@@ -39,19 +39,22 @@ class KeystoneLogin:
         return cls(settings.auth_url, Outgoing(trust=trust, connect_timeout_s=connect_s, timeout_s=whole_s))
 
     def log_in(self, fields: Fields) -> Mapping[str, str]:
-        """fields: `user`, `password`, `project`, and `domain` of both, "" for the default one. Returns `token` and
-        `path`, the account's at the storage API. Raises BadFields, Refused."""
+        """Logs a user in, and returns the `token` and the account's `path` in the Swift API.
+
+        The fields are `user`, `password`, `project` and `domain`. The domain applies to both the user and the project,
+        and "" selects the default domain. Raises BadFields or ConsoleRefused.
+        """
         domain = fields.text("domain", _TEXT_MAX)
-        of_both = {"name": domain} if domain else _DEFAULT_DOMAIN
-        project = {"name": fields.text("project", _TEXT_MAX), "domain": of_both}
+        scope_domain = {"name": domain} if domain else _DEFAULT_DOMAIN
+        project = {"name": fields.text("project", _TEXT_MAX), "domain": scope_domain}
         user, password = fields.text("user", _TEXT_MAX), fields.long_text("password", _TEXT_MAX)
-        login = KeystoneV3(self._auth_url, user, password, project, of_both)
-        question = login.question
+        login = KeystoneV3(self._auth_url, user, password, project, scope_domain)
+        request = login.question
         try:
-            found = self._outgoing.request(question.method, question.url, question.headers.items(), question.body)
-            if found.status == HTTPStatus.UNAUTHORIZED:
-                raise Refused(found.status, "This user, password and project do not fit together.")
-            storage = login.storage(Answer(found.status, found.headers, found.body))
+            response = self._outgoing.request(request.method, request.url, request.headers.items(), request.body)
+            if response.status == HTTPStatus.UNAUTHORIZED:
+                raise Refused(response.status, "This user, password and project do not fit together.")
+            storage = login.storage(Answer(response.status, response.headers, response.body))
         except (ServiceError, ClientError) as error:
             raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
         return {"token": storage.token, "path": urlsplit(storage.url).path}

@@ -1,4 +1,4 @@
-"""What administrators ask about nodes, and about the further steps of changes."""
+"""Handlers for administrators' requests about nodes and the automatic steps of changes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from objstore.console.asked import Asked
 
 
 def hold_or_start(asked: Asked) -> Mapping[str, Any]:
-    """`action`: stop or start; `is_killed`: stop by SIGKILL. A node of the console's own directory."""
+    """Stops or starts a node of the console's own directory. `action` is stop or start, and `is_killed` stops with
+    SIGKILL."""
     fields = asked.fields()
     action = fields.text("action")
     if action == "stop":
@@ -24,27 +25,27 @@ def hold_or_start(asked: Asked) -> Mapping[str, Any]:
 
 
 def make_token(asked: Asked) -> Mapping[str, str]:
-    """`command`: what to type on a new machine, with a token that is good once, within an hour."""
+    """Returns a single-use join token that is valid for an hour, and the `command` to run on the new machine."""
     made = _nodes(asked).new_token()
     command = f"objstore join {made.holder} --token {made.token} --zone ZONE --drives PATH ..."
     return {"command": command, "token": made.token, "holder": made.holder}
 
 
 def take_over(asked: Asked) -> Mapping[str, str]:
-    """The console's node holds the ring builders from now on. `is_lost`: the one that did is gone for good."""
+    """Makes the console's node the ring coordinator. `is_lost` declares the previous coordinator permanently lost."""
     return {"text": _nodes(asked).take_over(is_lost=asked.fields().truth("is_lost"))}
 
 
 def rotate_key(asked: Asked) -> Mapping[str, str]:
-    """All nodes sign with another key."""
+    """Replaces the cluster key on all nodes."""
     return {"text": _nodes(asked).rotate_key()}
 
 
 def pause(asked: Asked) -> Mapping[str, Any]:
-    """`is_paused`: whether further steps wait."""
+    """Pauses or resumes automatic steps, according to `is_paused`."""
     _nodes(asked).pause(is_paused=asked.fields().truth("is_paused"))
     return {}
 
 
-def _nodes(asked: Asked) -> Nodes:
-    return Nodes(asked.directory, asked.author)
+def _nodes(request: Asked) -> Nodes:
+    return Nodes(request.directory, request.author)

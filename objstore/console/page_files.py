@@ -1,9 +1,9 @@
-"""The files of pages/, read once, and the headers that keep other people's scripts, pages and frames away from them.
+"""The files in pages/, which are read once, and the security headers that protect them from other origins.
 
-The front page names the others below a folder that is called after what is in them all:
+The front page refers to the other files under a directory that is named after a digest of all of them:
 
-    /                    asked for again each time
-    /<digest>/main.js    kept by browsers for good: another release has another digest, so no page meets its scripts
+    /                    revalidated on every load
+    /<digest>/main.js    cached forever; each release has its own digest, so scripts of two releases never mix
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from objstore.http.status import HTTPStatus
 
 _FRONT, _FRONT_FILE = "/", "index.html"
 _NAMED = re.compile(r'\b(href|src)="([a-z_]+\.[a-z]+)"')
-_ASKED_AGAIN, _KEPT = "no-cache", "public, max-age=31536000, immutable"
+_REVALIDATE, _IMMUTABLE = "no-cache", "public, max-age=31536000, immutable"
 _TYPES = {
     "html": "text/html; charset=utf-8",
     "css": "text/css; charset=utf-8",
@@ -34,18 +34,18 @@ _POLICY = (
     "media-src {storage}; frame-src {storage}; form-action 'none'; base-uri 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'; trusted-types 'none'"
 )
-"""The last two: a browser refuses to make markup of text, whatever a script does."""
+"""The last two directives make the browser refuse to turn text into markup, whatever a script does."""
 
 
 class PageFiles:
     def __init__(self, files: Mapping[str, bytes]) -> None:
-        """files: by name; index.html is the front page."""
+        """Prepares the responses for `files`, which is keyed by name. index.html is the front page."""
         digest = hashlib.sha256(b"".join(name.encode() + files[name] for name in sorted(files))).hexdigest()[:16]
         front = _NAMED.sub(rf'\1="/{digest}/\2"', files[_FRONT_FILE].decode()).encode()
-        self._files = {_FRONT: _PageFile.of(_FRONT_FILE, front, _ASKED_AGAIN)}
+        self._files = {_FRONT: _PageFile.of(_FRONT_FILE, front, _REVALIDATE)}
         for name, data in files.items():
             if name != _FRONT_FILE:
-                self._files[f"/{digest}/{name}"] = _PageFile.of(name, data, _KEPT)
+                self._files[f"/{digest}/{name}"] = _PageFile.of(name, data, _IMMUTABLE)
 
     @classmethod
     def of_package(cls) -> PageFiles:
@@ -59,12 +59,13 @@ class PageFiles:
         return iter(self._files)
 
     def respond(self, request: Request, storage: str) -> Response:
-        """To GET or HEAD of a path that is there. storage: the address of the API that pages use."""
+        """Responds to a GET or HEAD of an existing path. `storage` is the address of the Swift API that the pages
+        use."""
         file = self._files[request.path]
         headers = {
             "content-type": file.content_type,
             "cache-control": file.cache_control,
-            # Weak: it is the same packed or not.
+            # The ETag is weak, because it is the same with and without compression.
             "etag": f'W/"{file.etag}"',
             "vary": "accept-encoding",
             "content-security-policy": _POLICY.format(storage=storage),
@@ -74,7 +75,7 @@ class PageFiles:
         conditions = Conditions.of(request.header)
         if conditions is not None and conditions.verdict(file.etag, None) is Verdict.NOT_MODIFIED:
             return Response(HTTPStatus.NOT_MODIFIED, headers)
-        if _takes_gzip(request.header("accept-encoding", "") or ""):
+        if _accepts_gzip(request.header("accept-encoding", "") or ""):
             return Response(HTTPStatus.OK, {**headers, "content-encoding": "gzip"}, file.packed)
         return Response(HTTPStatus.OK, headers, file.data)
 
@@ -93,7 +94,7 @@ class _PageFile:
         return cls(content_type, cache_control, hashlib.sha256(data).hexdigest()[:32], data, gzip.compress(data))
 
 
-def _takes_gzip(accepted: str) -> bool:
-    """accepted: the header Accept-Encoding."""
+def _accepts_gzip(accepted: str) -> bool:
+    """Returns whether the value of an Accept-Encoding header allows gzip."""
     qualities = dict(each.lower().replace(" ", "").partition(";q=")[::2] for each in accepted.split(","))
     return "gzip" in qualities and (qualities["gzip"] or "1").strip("0.") != ""

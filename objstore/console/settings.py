@@ -1,4 +1,4 @@
-"""[app:main] of console.conf."""
+"""The settings in [app:main] of console.conf."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from objstore.console.endpoint import url
 
 @dataclass(frozen=True)
 class ConsoleSettings(Settings):
-    """The proxy must let in the pages: its cors_allow_origin names the address they are opened by, such as
-    https://console.example.com:8090. Where `objstore up` runs both, it does."""
+    """The proxy must allow the console's origin, such as https://console.example.com:8090, in its cors_allow_origin
+    setting. `objstore up` does this automatically when it runs both servers."""
 
     proxy_conf: str = setting(
         "", text, "The file of the proxy that pages talk to; empty: proxy-server.conf in swift_dir."

@@ -1,6 +1,7 @@
-"""What administrators ask about users and their access keys. Keys and secrets are in the answer that makes them alone.
+"""Handlers for administrators' requests about users and their access keys.
 
-`notes` of an answer: sentences about nodes of the cluster that have not heard of the change.
+A key or secret is returned only in the response that creates it. The `notes` of a response are messages about nodes
+that have not received the change.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _GROUPS_MAX = 100
 
 
 def has_users(asked: Asked) -> bool:
-    """Whether they are the cluster's own, not those of a directory or of Keystone."""
+    """Returns whether the cluster manages its own users, instead of using LDAP or Keystone."""
     return SectionFile.of_filter(asked.directory.proxy_conf, TEMPAUTH, Fs()) is not None
 
 
@@ -82,18 +83,18 @@ def rotate_tokens(asked: Asked) -> Mapping[str, Any]:
     return {"notes": _users(asked).rotate_tokens(drop_old=asked.fields().truth("drop_old"))}
 
 
-def _users(asked: Asked) -> Users:
-    return Users(asked.directory, asked.author)
+def _users(request: Asked) -> Users:
+    return Users(request.directory, request.author)
 
 
-def _check_other(asked: Asked) -> None:
-    """Nobody takes the right away from themselves by which they could give it back."""
-    if asked.name == asked.author:
-        raise Refused(HTTPStatus.CONFLICT, f"you are logged in as {asked.name}: have another administrator do that")
+def _check_other(request: Asked) -> None:
+    """Prevents administrators from removing their own administrative rights, which they could not restore."""
+    if request.name == request.author:
+        raise Refused(HTTPStatus.CONFLICT, f"you are logged in as {request.name}: have another administrator do that")
 
 
 def _key(fields: Fields) -> str:
-    """The one that is given, or a new one."""
+    """Returns the key in the request, or a new random one."""
     return fields.text("key", _NAME_MAX) if "key" in fields else new_key()
 
 

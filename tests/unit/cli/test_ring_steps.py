@@ -92,7 +92,7 @@ def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, m
         assert "not yet: n2" in nodes.status(3)["steps"]
     finally:
         healed.set()
-    until(second._settled, "there is evidence again")
+    until(second._converged, "there is evidence again")
 
 
 def test_steps_are_paused_and_resumed_from_any_node(nodes):
