@@ -98,7 +98,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         for name in ("notes.txt", "new.txt"):
             (scratch / name).write_text("text")
         person.chooses([scratch / "notes.txt", scratch / "new.txt"])
-        person.sees("There is one already.")
+        person.sees("Already exists.")
 
     def containers() -> None:
         person.logs_in("studio:ann", KEY)
@@ -111,7 +111,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
 
     def settings() -> None:
         person.presses("Settings")
-        person.ticks("Everybody may read it, without logging in")
+        person.ticks("Allow public read access")
         person.sees("swift post photos")
 
     def object_() -> None:
@@ -126,7 +126,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
     def access() -> None:
         person.presses("Close")
         person.presses("Access")
-        person.types("A user, as account:user", "family:bob")
+        person.types("User, as account:user", "family:bob")
         person.sees("family:bob may:")
 
     def tags() -> None:
@@ -144,7 +144,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.sees("project=moon owner=ann")
 
     def cluster_() -> None:
-        person.presses("Stop what is under way, and close")
+        person.presses("Cancel uploads and close")
         person.follows("Cluster")
         person.sees("Nodes")
         person.sees("d1")
@@ -163,7 +163,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.presses("Add")
         person.sees("d2")
         person.follows("Requests")
-        person.sees("Hour by hour")
+        person.sees("Hourly totals")
 
     def rings() -> None:
         person.follows("Rings")

@@ -14,13 +14,14 @@ def test_an_administrator_sees_a_node_go_and_what_helps(operator, cluster):
     with cluster.killed("n1"):
         operator.sees(f"objstore node start {cluster.directory.root} n1")
         operator.sees("DATA AT RISK")
-    until(lambda: "held down" not in operator.page(), "the node is back on the page")
+        operator.sees("Node n1 is stopped. Another failure may")
+    until(lambda: "stopped" not in operator.page(), "the node is back on the page")
     assert operator.complaints() == []
 
 
 def test_others_do_not_see_that_there_is_such_a_page(owner):
     owner.goes_to("#/cluster")
-    owner.sees("only who administers all accounts may see the cluster")
+    owner.sees("only a cluster administrator (reseller admin) may access the cluster")
     assert owner.runs("return [...document.querySelectorAll('a')].map((each) => each.textContent)") == [
         "Skip to the content",
         "objstore",
@@ -29,7 +30,7 @@ def test_others_do_not_see_that_there_is_such_a_page(owner):
 
 def test_rings_are_drawn_and_told(operator):
     operator.follows("Rings")
-    operator.sees("all copies apart")
+    operator.sees("all replicas in separate failure domains")
     assert (
         operator.runs("return [...document.querySelectorAll('main circle')].map((each) => each.textContent)")
         == ["n1/d1: 100 %"] * 3
@@ -45,7 +46,7 @@ def test_requests_of_the_day_are_drawn_and_told_by_the_hour(operator, cluster):
     # As if a proxy had written it before this one.
     RequestHistory(cluster.directory.request_history, counts, lambda: time.time() - 60).add(counts.totals())
     operator.follows("Requests")
-    operator.sees("Time for an answer")
+    operator.sees("Latency")
     operator.runs("document.querySelector('details').open = true")
     # Those of this test are among them.
     shown = r"\b1,[2-9][0-9]{2}\b"

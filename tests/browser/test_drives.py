@@ -32,7 +32,7 @@ def test_a_drive_is_added_and_another_drained_until_it_is_empty(operator, cluste
     operator.presses("Drain")
     operator.sees(f"objstore drive drain {where} n1 d1")
     operator.presses("Drain")
-    operator.sees("to move away")
+    operator.sees("left to move")
     operator.sees("Drained: empty")
     assert all(cluster.request("GET", f"/c/{number}")[2] == b"x" for number in range(12))
     operator.presses("Drive n1/d1")
@@ -49,4 +49,4 @@ def test_a_drive_is_added_and_another_drained_until_it_is_empty(operator, cluste
 def test_what_cannot_be_done_is_said_before_anything_is(operator):
     operator.presses("Drive n1/d2")
     operator.presses("Drain")
-    operator.sees("This cannot be done")
+    operator.sees("The change was refused")

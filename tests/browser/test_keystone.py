@@ -32,11 +32,11 @@ def test_a_user_of_a_project_logs_in_and_uses_its_account(person, cluster):
     person.types("User", "ann")
     person.types("Key", "wrong")
     person.presses("Log in")
-    person.sees("This user, password and project do not fit together.")
+    person.sees("Incorrect user, password or project.")
     person.logs_in("ann", PASSWORD)
     person.presses("New container")
     person.types("Name", "album")
     person.presses("Create")
     person.follows("album")
-    person.sees("Nothing is here yet.")
+    person.sees("No objects yet.")
     assert person.complaints() == []

@@ -30,7 +30,7 @@ def daemons_of(operator, node):
 def test_a_machine_joins_gets_a_drive_and_is_named_when_it_does_not_answer(operator, machines, cluster):
     operator.presses("Add a node")
     operator.sees("objstore node token")
-    operator.presses("Make a token")
+    operator.presses("Create token")
     command = until(lambda: operator.runs("return document.querySelector('dialog input[readonly]')?.value"), "a token")
     operator.presses("Close")
     second = machines.add(token=re.search(r"--token (\S+)", command)[1])
@@ -42,13 +42,13 @@ def test_a_machine_joins_gets_a_drive_and_is_named_when_it_does_not_answer(opera
     operator.sees("n2/d2")
     operator.presses("Add")
     operator.presses("Drive n2/d2")
-    operator.sees("To move away")
+    operator.sees("Left to move")
     operator.presses("Close")
     until(lambda: "object-auditor" in daemons_of(operator, "n2"), "the first pass is over, and told")
     rows = [line.split() for line in cluster.objstore("status", cluster.directory.root, "--all")[1].splitlines()]
     assert {("n1", "d1"), ("n2", "d1"), ("n2", "d2")} <= {(row[0], row[2]) for row in rows if len(row) > 2}
     second.stop()
-    operator.sees("does not answer")
+    operator.sees("unresponsive")
     operator.follows("Requests")
-    operator.sees("Without n2")
+    operator.sees("Node n2 is not included")
     assert operator.complaints() == []

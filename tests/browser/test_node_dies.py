@@ -24,7 +24,7 @@ def test_a_folder_and_a_large_file_arrive_while_a_node_dies(owner, ask, cluster,
         file.truncate(SIZE)
     until(lambda: ask("PUT", "/c")[0] in (201, 202), "there is a container")
     owner.goes_to("#/in/c")
-    owner.sees("Nothing is here yet.")
+    owner.sees("No objects yet.")
     owner.chooses([film])
     owner.chooses([folder], is_folder=True)
     until(lambda: owner.runs("return document.querySelector('progress').value") > SIZE / 50, "the film is on its way")

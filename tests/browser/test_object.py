@@ -72,7 +72,7 @@ def test_a_document_has_a_frame_from_the_storage_api(owner, opens, cluster):
 def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, ask):
     opens("o", b"x", X_Object_Meta_Colour="blue", Content_Disposition="inline", Cache_Control="no-cache")
     owner.presses("Expire")
-    owner.chooses_option("It deletes itself", "in 7 days")
+    owner.chooses_option("Delete the object", "in 7 days")
     owner.sees("objstore expire c/o 168h")
     owner.presses("Save")
     headers = until(lambda: (found := ask("HEAD", "/c/o")[1]).get("x-delete-at") and found, "it has an end")
@@ -80,9 +80,9 @@ def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, as
     assert (headers["x-object-meta-colour"], headers["content-disposition"]) == ("blue", "inline")
     assert headers["cache-control"] == "no-cache"
     owner.presses("o")
-    owner.sees("Deletes itself")
+    owner.sees("Expires")
     owner.presses("Expire")
-    owner.chooses_option("It deletes itself", "never")
+    owner.chooses_option("Delete the object", "never")
     owner.presses("Save")
     until(lambda: "x-delete-at" not in ask("HEAD", "/c/o")[1], "it stays")
 
@@ -90,7 +90,7 @@ def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, as
 def test_an_earlier_version_is_restored(owner, ask):
     owner.presses("New container")
     owner.types("Name", "c")
-    owner.ticks("Keep earlier versions of what is replaced or deleted")
+    owner.ticks("Keep earlier versions of replaced and deleted objects")
     owner.presses("Create")
     owner.follows("c")
     for data in (b"first", b"the second"):
@@ -107,7 +107,7 @@ def test_an_earlier_version_is_restored(owner, ask):
 def test_a_shared_link_is_good_in_the_browser_of_somebody_else(owner, opens, cluster, stranger):
     opens("größe.txt", b"shared")
     owner.presses("Share")
-    owner.chooses_option("Good for", "7 days")
+    owner.chooses_option("Valid for", "7 days")
     field = "return document.querySelector('input[readonly]').value"
     until(lambda: owner.runs(field), "there is a link")
     link = urllib.parse.urlsplit(owner.runs(field))
@@ -148,8 +148,8 @@ def test_who_may_do_what_is_told_with_the_rule(owner, opens, ask):
     opens("o", b"x")
     ask("POST", "/c", headers={"X-Container-Read": "family:bob"})
     owner.presses("Access")
-    owner.sees("Everybody, without logging in, may:")
-    owner.types("A user, as account:user", "family:bob")
+    owner.sees("Anonymous users may:")
+    owner.types("User, as account:user", "family:bob")
     owner.sees("the container's ACL: family:bob")
     owner.sees("objstore access c/o family:bob")
 
@@ -158,7 +158,7 @@ def test_the_commands_that_do_the_same_are_shown(owner, opens):
     opens("a b", b"x")
     owner.sees("objstore cp 'objstore:c/a b' .")
     owner.presses("Share")
-    owner.chooses_option("Good for", "7 days")
+    owner.chooses_option("Valid for", "7 days")
     owner.sees("objstore temp-url 'c/a b' --expires 168h")
     owner.presses("Close")
     owner.presses("Delete")

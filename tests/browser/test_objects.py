@@ -31,7 +31,7 @@ def test_a_wrong_key_is_said_and_the_right_one_works(person, cluster):
     person.types("User", "admin:admin")
     person.types("Key", "no key")
     person.presses("Log in")
-    person.sees("This user and key do not fit together.")
+    person.sees("Incorrect user or key.")
     person.logs_in("admin:admin", cluster.key())
     person.presses("Log out")
     person.sees("Log in")
@@ -57,7 +57,7 @@ def test_a_container_is_made_filled_and_deleted_by_its_name(owner, ask, tmp_path
     owner.types("Name", "photos")
     owner.presses("Create")
     owner.follows("photos")
-    owner.sees("Nothing is here yet.")
+    owner.sees("No objects yet.")
     owner.chooses([tmp_path / "cat.txt"])
     owner.sees("1 of 1 file uploaded")
     assert ask("GET", "/photos/cat.txt")[::2] == (200, b"meow")
@@ -106,7 +106,7 @@ def test_a_folder_that_is_dropped_arrives_with_its_paths_and_replaces_nothing_un
     owner.follows("trip/")
     owner.follows("c")
     owner.drops([folder])
-    owner.sees("There is one already.")
+    owner.sees("Already exists.")
     owner.sees("1 of 2 files uploaded")
     assert ask("GET", "/c/trip/day 1/a.txt")[2] == b"a"
     assert ask("GET", "/c/trip/b.txt")[2] == b"old"
@@ -145,7 +145,7 @@ def test_names_are_text_and_mean_the_object_they_name(owner, ask):
         owner.presses("Delete")
         until(lambda name=name: name not in owner.names(), "it is gone from the list")
         assert ask("HEAD", f"/c/{name}")[0] == 404
-    owner.sees("Nothing is here yet.")
+    owner.sees("No objects yet.")
     assert owner.complaints() == []
 
 
@@ -155,7 +155,7 @@ def test_what_goes_wrong_behind_a_button_is_said(owner, ask):
     owner.sees("1 container")
     assert ask("DELETE", "/c")[0] == 204
     owner.presses("Delete c")
-    owner.sees("It is not there any more.")
+    owner.sees("The item no longer exists.")
 
 
 @pytest.mark.parametrize("name", [*NAMES[:3], "ü" * 512], ids=["markup", "quotes", "right to left", "1,024 bytes"])
@@ -204,7 +204,7 @@ def test_a_name_with_dots_between_slashes_is_not_another_object(owner, ask):
     owner.presses("Close")
     owner.presses("Delete b")
     owner.presses("Delete")
-    owner.sees("Nothing is here yet.")
+    owner.sees("No objects yet.")
     assert (ask("HEAD", "/c/a/../b")[0], ask("HEAD", "/c/b")[0]) == (404, 200)
 
 
@@ -213,9 +213,9 @@ def test_search_shows_what_begins_so_and_a_folder_is_deleted_with_all_that_is_in
     for name in ("apple", "apricot", "banana", "docs/1", "docs/sub/2"):
         ask("PUT", f"/c/{name}", b"x")
     owner.goes_to("#/in/c")
-    owner.types("Names that begin with", "ap")
+    owner.types("Filter by prefix", "ap")
     until(lambda: owner.names() == ["apple", "apricot"], "two are shown")
-    owner.types("Names that begin with", "")
+    owner.types("Filter by prefix", "")
     owner.presses("Delete docs/")
     owner.types("Type or paste its name to confirm", "docs/")
     owner.presses("Delete")
@@ -230,10 +230,10 @@ def test_a_container_is_shared_limited_and_told_to_keep_versions(owner, user, as
     assert cluster.raw_request("GET", where)[0] == 401
     owner.goes_to("#/in/c")
     owner.presses("Settings")
-    owner.ticks("Everybody may read it, without logging in")
-    owner.types("Users who may write to it", "friends:bob friends:eve")
-    owner.types("Number of objects", "1")
-    owner.ticks("Keep earlier versions of what is replaced or deleted")
+    owner.ticks("Allow public read access")
+    owner.types("Users with write access", "friends:bob friends:eve")
+    owner.types("Quota (objects)", "1")
+    owner.ticks("Keep earlier versions of replaced and deleted objects")
     owner.sees("swift post c -H 'X-Container-Read: .r:*,.rlistings' -H")
     owner.presses("Save")
     until(lambda: cluster.raw_request("GET", where)[0] == 200, "everybody may read it")
@@ -241,8 +241,8 @@ def test_a_container_is_shared_limited_and_told_to_keep_versions(owner, user, as
     assert (headers["x-container-write"], headers["x-versions-enabled"]) == ("friends:bob,friends:eve", "True")
     assert ask("PUT", "/c/second", b"x")[0] == 413
     owner.presses("Settings")
-    owner.ticks("Everybody may read it, without logging in")
-    owner.types("Number of objects", "")
+    owner.ticks("Allow public read access")
+    owner.types("Quota (objects)", "")
     owner.presses("Save")
     until(lambda: cluster.raw_request("GET", where)[0] == 401, "nobody else may read it")
     until(lambda: ask("PUT", "/c/second", b"x")[0] == 201, "there is no limit")
@@ -257,7 +257,7 @@ def test_sharing_warns_when_the_bucket_name_is_taken(owner, ask, cluster):
     ask("PUT", "/holidays")
     owner.goes_to("#/in/holidays")
     owner.presses("Settings")
-    owner.ticks("Everybody may read it, without logging in")
+    owner.ticks("Allow public read access")
     owner.presses("Save")
     owner.sees("Another account has an S3 bucket with this name")
 
@@ -274,14 +274,14 @@ def test_a_large_file_goes_in_pieces_which_are_sent_once_and_go_with_it(owner, a
     assert "x-static-large-object" in ask("HEAD", "/c/film")[1]
     pieces = ask("GET", "/c_segments", query="?format=json")[2]
     assert pieces.count(b'"name"') == 3
-    owner.presses("Stop what is under way, and close")
+    owner.presses("Cancel uploads and close")
     # The same file again: its pieces are there, and must not go with what it replaces.
     owner.chooses([tmp_path / "film"])
     owner.presses("Replace")
     owner.sees("1 of 1 file uploaded")
     assert ask("GET", "/c_segments", query="?format=json")[2] == pieces
     assert ask("GET", "/c/film")[2] == data
-    owner.presses("Stop what is under way, and close")
+    owner.presses("Cancel uploads and close")
     (tmp_path / "film").write_bytes(b"short")
     owner.chooses([tmp_path / "film"])
     owner.presses("Replace")
@@ -294,7 +294,7 @@ def test_an_upload_goes_on_after_a_lost_connection(owner, ask, cluster, tmp_path
     (tmp_path / "file").write_bytes(b"x" * 100_000)
     ask("PUT", "/c")
     owner.goes_to("#/in/c")
-    until(lambda: "Nothing is here yet." in owner.page(), "the list is there")
+    until(lambda: "No objects yet." in owner.page(), "the list is there")
     # It hangs, then its connections break.
     pids = cluster.freeze("-", "proxy-server")
     owner.chooses([tmp_path / "file"])

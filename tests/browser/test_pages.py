@@ -43,7 +43,7 @@ def test_of_a_hundred_thousand_names_a_few_are_in_the_page_and_all_can_be_reache
     until(is_at_end, "the last name is shown", patience_s=120)
     owner.runs(SCROLLED, 0)
     until(lambda: owner.names()[:1] == ["name-000000"], "the first name is shown")
-    owner.types("Names that begin with", "name-09999")
+    owner.types("Filter by prefix", "name-09999")
     until(lambda: owner.names() == [f"name-09999{digit}" for digit in range(10)], "ten are found")
 
 

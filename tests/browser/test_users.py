@@ -40,7 +40,7 @@ def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown
     operator.presses(name)
     assert key not in operator.page()
     operator.presses("New key")
-    operator.presses("Make a new key")
+    operator.presses("Create new key")
     next_key = shown()[1]
     until(lambda: status(name, next_key) == 200, "the new key is good")
     assert status(name, key) == 401
@@ -61,11 +61,11 @@ def test_rights_are_taken_away_and_the_group_for_lists_stays(operator, cluster):
     cluster.add_user(name, "k", ".admin", "friends")
     operator.follows("Users")
     operator.presses(name)
-    operator.presses("Change rights")
-    operator.ticks("Owns the account: may do everything in it")
+    operator.presses("Change permissions")
+    operator.ticks("Account owner, with full access to the account")
     operator.sees(f"objstore user groups {cluster.directory.root} {name} --group friends")
     operator.presses("Change")
-    operator.sees("By access lists")
+    operator.sees("ACLs only")
     _, output, _ = cluster.objstore("user", "list", cluster.directory.root)
     assert f"{name}  friends\n" in output
 
@@ -76,15 +76,15 @@ def test_an_access_key_is_made_and_revoked(operator, cluster, shown):
     operator.follows("Users")
     operator.presses(name)
     operator.presses("New access key")
-    operator.types("What it is for", "back up")
-    operator.chooses_option("Good until", "90 days")
+    operator.types("Description", "back up")
+    operator.chooses_option("Valid for", "90 days")
     operator.sees(f"objstore user add-key {cluster.directory.root} {name} --name 'back up' --expires 90d")
     operator.presses("Create")
     key_id, secret = shown()
     assert cluster.objstore("user", "secret", cluster.directory.root, key_id)[1].strip() == secret
     operator.presses("Close")
     operator.presses(name)
-    operator.sees("back up, until")
+    operator.sees("back up, expires")
     operator.presses(f"Revoke {key_id}")
     operator.presses("Revoke")
     until(lambda: cluster.objstore("user", "secret", cluster.directory.root, key_id)[0] == 1, "it is revoked")
@@ -95,12 +95,12 @@ def test_a_user_is_found_by_a_part_of_the_name_or_by_an_access_key(operator, clu
     cluster.add_user(name, "k", ".admin")
     key = cluster.objstore("user", "add-key", cluster.directory.root, name, "--json")[1]
     operator.follows("Users")
-    field = "Part of a name, or an access key"
+    field = "Search by name or access key"
     for wanted in ("Jürgen <", json.loads(key)["id"]):
         operator.types(field, wanted)
         until(lambda: operator.names() == [name], "only that user is shown")
         operator.types(field, "nobody has this name")
-        operator.sees("Nobody is called so")
+        operator.sees("No user or access key matches")
 
 
 def test_nobody_deletes_who_they_are_logged_in_as(operator):
@@ -108,7 +108,7 @@ def test_nobody_deletes_who_they_are_logged_in_as(operator):
     operator.presses("Delete cluster:admin")
     operator.types("Type or paste its name to confirm", "cluster:admin")
     operator.presses("Delete")
-    operator.sees("have another administrator do that")
+    operator.sees("ask another administrator to make this change")
 
 
 def test_what_a_user_may_do_in_another_account(operator, cluster):

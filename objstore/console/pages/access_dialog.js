@@ -1,4 +1,4 @@
-// Who may do what, and the rule that decides.
+// The dialogs that show a user's effective permissions and the rule that decides each one.
 
 import { quoted } from "./administration.js";
 import { commandNote, openDialog } from "./dialogs.js";
@@ -9,18 +9,18 @@ import { element, nameOf, searchField } from "./dom.js";
 const RIGHTS = /** @type {Record<string, string>} */ ({ read: "Read", write: "Write", delete: "Delete", list: "List" });
 
 /**
- * What a user may do to a container or an object, or everybody.
+ * Shows the permissions of a user, or of anonymous clients, on a container or an object.
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
- * @param {string} [name] of an object; "": of one that no rule names
+ * @param {string} [name] the object's name, or "" for an object that no rule names
  */
 export function openAccess(account, container, name = "") {
     const place = name ? `${container}/${name}` : container;
-    const note = name ? [] : [element("p", { class: "faint" }, "Reading, writing and deleting are about objects that no rule names. An object says it of itself.")];
-    const user = searchField("A user, as account:user", () => void show());
+    const note = name ? [] : [element("p", { class: "faint" }, "Read, write and delete apply to objects that no rule names. Open an object to see its own permissions.")];
+    const user = searchField("User, as account:user", () => void show());
     const report = accessReport();
-    openDialog("Who may do what", element("p", {}, nameOf(place, "whole")), user.node, report.node, ...note);
+    openDialog("Permissions", element("p", {}, nameOf(place, "whole")), user.node, report.node, ...note);
 
     async function show() {
         await report.show(account, container, name, user.input.value.trim());
@@ -31,9 +31,9 @@ export function openAccess(account, container, name = "") {
 }
 
 /**
- * What one user may do, in any account; for who administers all.
+ * Shows one user's permissions in any account. This is for cluster administrators.
  *
- * @param {import("./account.js").Account} own of who asks
+ * @param {import("./account.js").Account} own the administrator's account
  * @param {string} user
  */
 export function openAccessOf(own, user) {
@@ -41,7 +41,7 @@ export function openAccessOf(own, user) {
     const account = element("input", { ...plain, value: own.name });
     const place = element("input", { ...plain, placeholder: "container/object" });
     const report = accessReport();
-    openDialog(`What ${user} may do`, element("label", {}, "Account", account), element("label", {}, "Container or object", place), report.node);
+    openDialog(`Permissions of ${user}`, element("label", {}, "Account", account), element("label", {}, "Container or object", place), report.node);
 
     async function show() {
         const [container, ...names] = place.value.split("/");
@@ -51,11 +51,11 @@ export function openAccessOf(own, user) {
     }
 }
 
-/** Where the answer is shown; of several questions that of the last. */
+/** Creates the area that shows the result. If requests overlap, only the last one is shown. */
 function accessReport() {
     const rights = element("dl", { class: "rights" });
     const message = element("p", { role: "status" });
-    let [asked, words] = [0, /** @type {string[]} */ ([])];
+    let [latest, words] = [0, /** @type {string[]} */ ([])];
     const command = commandNote(async () => ["objstore access", ...words.map(quoted)].join(" "));
     const report = { node: element("div", { class: "report" }, message, rights, command.node), knowsUsers: true, show };
 
@@ -63,23 +63,23 @@ function accessReport() {
      * @param {import("./account.js").Account} account
      * @param {string} container
      * @param {string} name
-     * @param {string} user "": everybody
-     * @param {string[]} [options] of the command
+     * @param {string} user "" for anonymous clients
+     * @param {string[]} [options] further options of the equivalent command
      */
     async function show(account, container, name, user, options = []) {
-        const question = ++asked;
+        const request = ++latest;
         words = [name ? `${container}/${name}` : container, ...(user ? [user] : []), ...options];
         command.update();
         try {
             const found = await account.access(container, name, user);
-            if (question === asked) {
+            if (request === latest) {
                 report.knowsUsers = found.knows_users;
                 message.className = "";
-                message.replaceChildren(...(user ? [nameOf(user), " may:"] : ["Everybody, without logging in, may:"]));
+                message.replaceChildren(...(user ? [nameOf(user), " may:"] : ["Anonymous users may:"]));
                 rights.replaceChildren(...found.rights.flatMap(rightItems));
             }
         } catch (error) {
-            if (question === asked) {
+            if (request === latest) {
                 rights.replaceChildren();
                 message.className = "wrong";
                 message.textContent = error instanceof Error ? error.message : String(error);

@@ -1,9 +1,9 @@
-// Who is logged in, and the account: the public storage API at the proxy's own address.
+// The session, and the client of the Swift API at the proxy's address.
 
-import { RequestError, answerOf } from "./requests.js";
+import { RequestError, fetchOk } from "./requests.js";
 
 /**
- * Who is logged in. The token is kept by this tab alone: sessionStorage ends with it.
+ * A login session. The token is kept in sessionStorage, so it belongs to this tab and ends with it.
  *
  * @typedef {{user: string, token: string, storageUrl: string}} Session
  */
@@ -11,7 +11,7 @@ import { RequestError, answerOf } from "./requests.js";
 /** @typedef {{name: string, count: number, bytes: number, last_modified: string}} ContainerRow */
 
 /**
- * An object, or with `subdir` alone all whose names begin so.
+ * A listing row: an object or, if it has only `subdir`, a common prefix.
  *
  * @typedef {{subdir: string}} FolderRow
  * @typedef {{name: string, bytes: number, content_type: string, last_modified: string, hash: string, slo_etag?: string}} ObjectRow
@@ -38,16 +38,16 @@ export function forgetSession() {
 }
 
 /**
- * Where the storage API is, and how people log in: "key", "keystone". Raises RequestError.
+ * Returns the Swift API's address and the login methods ("key", "keystone"). Throws RequestError.
  *
  * @returns {Promise<{endpoint: string, logins: string[]}>}
  */
 export async function storage() {
-    return (await answerOf("/api/v1/storage")).json();
+    return (await fetchOk("/api/v1/storage")).json();
 }
 
 /**
- * Raises RequestError.
+ * Throws RequestError.
  *
  * @param {string} user
  * @param {string} key
@@ -56,20 +56,20 @@ export async function storage() {
 export async function logIn(user, key) {
     const { endpoint } = await storage();
     const headers = { "X-Auth-User": wireText(user), "X-Auth-Key": wireText(key) };
-    const answer = await answerOf(`${endpoint}/auth/v1.0`, { headers }, { 401: "This user and key do not fit together." });
-    return begun(user, answer.headers.get("x-auth-token") ?? "", answer.headers.get("x-storage-url") ?? "");
+    const response = await fetchOk(`${endpoint}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
+    return startSession(user, response.headers.get("x-auth-token") ?? "", response.headers.get("x-storage-url") ?? "");
 }
 
 /**
- * Raises RequestError.
+ * Throws RequestError.
  *
- * @param {{user: string, password: string, project: string, domain: string}} who domain: "" for the default one
+ * @param {{user: string, password: string, project: string, domain: string}} who a domain of "" selects the default
  * @returns {Promise<Session>}
  */
 export async function logInAtKeystone(who) {
     const { endpoint } = await storage();
-    const { token, path } = await (await answerOf("/api/v1/logins", { method: "POST", body: JSON.stringify(who) })).json();
-    return begun(who.user, token, endpoint + path);
+    const { token, path } = await (await fetchOk("/api/v1/logins", { method: "POST", body: JSON.stringify(who) })).json();
+    return startSession(who.user, token, endpoint + path);
 }
 
 /**
@@ -78,17 +78,17 @@ export async function logInAtKeystone(who) {
  * @param {string} storageUrl
  * @returns {Session}
  */
-function begun(user, token, storageUrl) {
+function startSession(user, token, storageUrl) {
     const session = { user, token, storageUrl };
     sessionStorage.setItem(SESSION, JSON.stringify(session));
     return session;
 }
 
-/** The account of a session. All that it does raises RequestError. */
+/** The account of a session. Every request can throw RequestError. */
 export class Account {
     /**
      * @param {Session} session
-     * @param {() => void} expired called when the token is worth nothing any more
+     * @param {() => void} expired called when the token is no longer valid
      */
     constructor(session, expired) {
         this.session = session;
@@ -99,14 +99,14 @@ export class Account {
         return decodeURIComponent(this.session.storageUrl.split("/").at(-1) ?? "");
     }
 
-    /** Another account, as the same user. @param {string} name */
+    /** Returns another account, accessed as the same user. @param {string} name */
     other(name) {
         const storageUrl = new URL(encodeURIComponent(name), this.session.storageUrl).href;
         return new Account({ ...this.session, storageUrl }, this.expired);
     }
 
     /**
-     * One page of the containers.
+     * Returns one page of the account's containers.
      *
      * @param {{prefix?: string, marker?: string}} from
      * @returns {Promise<ContainerRow[]>}
@@ -116,7 +116,7 @@ export class Account {
     }
 
     /**
-     * One page of what is in a container, folders rolled up.
+     * Returns one page of a container's objects, with common prefixes rolled up into folders.
      *
      * @param {string} container
      * @param {{prefix?: string, marker?: string, delimiter?: string}} from
@@ -136,14 +136,14 @@ export class Account {
 
     /**
      * @param {string} name
-     * @param {boolean} keepsVersions of what is replaced or deleted in it
+     * @param {boolean} keepsVersions whether versioning is enabled
      */
     async makeContainer(name, keepsVersions) {
         await this.ask("PUT", name, { headers: keepsVersions ? { "X-Versions-Enabled": "true" } : {} });
     }
 
     /**
-     * Set headers of a container; the others stay. "" takes one away.
+     * Sets headers of a container and leaves the others unchanged. An empty value removes a header.
      *
      * @param {string} container
      * @param {Record<string, string>} headers
@@ -153,23 +153,23 @@ export class Account {
     }
 
     /**
-     * Have an object delete itself, or not. What else is known of it stays.
+     * Sets or clears an object's expiry, and preserves its other metadata.
      *
      * @param {string} container
      * @param {string} name
-     * @param {number} [seconds] from now; 0: never
+     * @param {number} [seconds] from now, or 0 for never
      */
     async expire(container, name, seconds = 0) {
         const path = `${container}/${name}`;
         const known = (await this.ask("HEAD", path)).headers;
-        // A POST replaces them all.
+        // A POST replaces all metadata, so send the existing headers again.
         const kept = [...known].filter(([header]) => header.startsWith(META) || KEPT.includes(header));
         const when = /** @type {Record<string, string>} */ (seconds ? { "X-Delete-After": String(seconds) } : {});
         await this.ask("POST", path, { headers: { ...Object.fromEntries(kept), ...when } });
     }
 
     /**
-     * The headers of an object or container; null when it is not there.
+     * Returns the headers of an object or container, or null if it does not exist.
      *
      * @param {string} path
      */
@@ -185,8 +185,8 @@ export class Account {
     }
 
     /**
-     * A URL that reads an object for whoever has it, for a time. It is signed with a key of the container, which is made
-     * when there is none.
+     * Returns a temporary URL for reading an object. It is signed with the container's key, which is created if
+     * necessary.
      *
      * @param {string} container
      * @param {string} name
@@ -197,12 +197,12 @@ export class Account {
         const url = this.urlOf(`${container}/${name}`);
         const path = `${decodeURIComponent(new URL(this.session.storageUrl).pathname)}/${container}/${name}`;
         const body = JSON.stringify({ path, key, expires: Math.floor(Date.now() / 1000) + seconds });
-        const { query } = await (await answerOf("/api/v1/links", { method: "POST", body })).json();
+        const { query } = await (await fetchOk("/api/v1/links", { method: "POST", body })).json();
         return `${url}?${query}`;
     }
 
     /**
-     * What a container holds, earlier versions included; 0 also where a proxy does not tell pages.
+     * Returns a container's size including earlier versions, or 0 if the proxy does not expose the header to pages.
      *
      * @param {string} container
      */
@@ -211,8 +211,8 @@ export class Account {
     }
 
     /**
-     * What its owner has said of an object: names in lower case, without their prefix; and when it deletes itself, in
-     * seconds since 1970, or 0.
+     * Returns an object's user metadata, with names in lower case and without their prefix, and its expiry as a Unix
+     * time, or 0.
      *
      * @param {string} container
      * @param {string} name
@@ -226,7 +226,7 @@ export class Account {
 
     /**
      * @param {string} container
-     * @param {string} name of an object; "" is the container itself
+     * @param {string} name the object's name, or "" for the container itself
      * @returns {Promise<Record<string, string>>}
      */
     async tags(container, name) {
@@ -236,18 +236,18 @@ export class Account {
     /**
      * @param {string} container
      * @param {string} name as for tags()
-     * @param {Record<string, string>} tags all that there are then
+     * @param {Record<string, string>} tags the complete new set of tags
      */
     async replaceTags(container, name, tags) {
         await this.ask("POST", container, { query: { "tags-of": name }, body: JSON.stringify(tags) });
     }
 
     /**
-     * Who may do what, and why.
+     * Returns a user's permissions, each with the reason for it.
      *
      * @param {string} container
-     * @param {string} name of an object; "": of one that no rule names
-     * @param {string} user "": everybody
+     * @param {string} name the object's name, or "" for an object that no rule names
+     * @param {string} user "" for anonymous clients
      * @returns {Promise<{knows_users: boolean, rights: import("./access_dialog.js").Right[]}>}
      */
     async access(container, name, user) {
@@ -255,7 +255,7 @@ export class Account {
     }
 
     /**
-     * The first bytes of an object, as text.
+     * Returns the first bytes of an object as text.
      *
      * @param {string} container
      * @param {string} name
@@ -267,23 +267,23 @@ export class Account {
     }
 
     /**
-     * All versions that there are of an object, the newest first; the one there is where none are kept.
+     * Returns an object's versions, newest first. Without versioning there is only one.
      *
      * @param {string} container
      * @param {string} name
      * @returns {Promise<VersionRow[]>}
      */
     async versions(container, name) {
-        const answer = await this.#listed(container, { prefix: name, versions: "" });
-        const rows = /** @type {VersionRow[]} */ (await answer.json());
+        const response = await this.#listed(container, { prefix: name, versions: "" });
+        const rows = /** @type {VersionRow[]} */ (await response.json());
         return rows.filter((row) => row.name === name);
     }
 
     /**
-     * One page of all versions of all objects; of objects where none are kept.
+     * Returns one page of all versions of all objects, or of the objects if the container has no versioning.
      *
      * @param {string} container
-     * @param {VersionRow} [last] of the page before
+     * @param {VersionRow} [last] the last row of the previous page
      * @returns {Promise<VersionRow[]>}
      */
     async allVersions(container, last) {
@@ -293,7 +293,7 @@ export class Account {
     }
 
     /**
-     * Have an earlier version be the current one.
+     * Makes an earlier version the current one.
      *
      * @param {string} container
      * @param {VersionRow} version
@@ -316,10 +316,10 @@ export class Account {
     }
 
     /**
-     * The URL of a container or object. Browsers take a segment of `..` out of a path, with the one before it, however
-     * it is written: such names are made one segment with all that is around them.
+     * Returns the URL of a container or object. Browsers remove a `..` segment and its predecessor however it is
+     * encoded, so a name with a dot segment is sent as one segment with encoded slashes.
      *
-     * @param {string} path names as they are, CONTAINER or CONTAINER/OBJECT; "" is the account
+     * @param {string} path CONTAINER or CONTAINER/OBJECT, not encoded, or "" for the account
      */
     urlOf(path) {
         if (path === "") {
@@ -339,7 +339,7 @@ export class Account {
         const parameters = new URLSearchParams(query).toString();
         const url = this.urlOf(path) + (parameters && `?${parameters}`);
         try {
-            return await answerOf(url, { method, headers: { "X-Auth-Token": this.session.token, ...headers }, body });
+            return await fetchOk(url, { method, headers: { "X-Auth-Token": this.session.token, ...headers }, body });
         } catch (error) {
             if (error instanceof RequestError && error.status === 401) {
                 this.expired();
@@ -350,7 +350,7 @@ export class Account {
 }
 
 /**
- * Headers are bytes: those of UTF-8 here.
+ * Encodes text as UTF-8 with one character per byte, as header values require.
  *
  * @param {string} text
  */
@@ -359,7 +359,7 @@ function wireText(text) {
 }
 
 /**
- * The inverse: a header's value as text.
+ * Decodes a header value. This is the inverse of wireText().
  *
  * @param {string} wire
  */

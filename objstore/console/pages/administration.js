@@ -1,7 +1,7 @@
-// What administrators ask the console's own server, and the frame that their pages share.
+// The client of the console's administration API, and the frame that the administration pages share.
 
 import { element } from "./dom.js";
-import { answerOf } from "./requests.js";
+import { fetchOk } from "./requests.js";
 
 const PAGES = /** @type {Record<string, string>} */ ({
     "#/cluster": "Status",
@@ -10,17 +10,17 @@ const PAGES = /** @type {Record<string, string>} */ ({
     "#/cluster/users": "Users",
 });
 
-/** The cluster, for who administers it. All that it does raises RequestError. */
+/** The client of the administration API. Every request can throw RequestError. */
 export class Administration {
     /** @param {import("./account.js").Session} session */
     constructor(session) {
         this.session = session;
-        /** @type {import("./cluster.js").ClusterReport | null} The last that was heard of it. */
+        /** @type {import("./cluster.js").ClusterReport | null} The most recent status report. */
         this.report = null;
     }
 
     /**
-     * How the cluster is; refused to who does not administer it.
+     * Returns the cluster's status. The server refuses users who are not administrators.
      *
      * @returns {Promise<import("./cluster.js").ClusterReport>}
      */
@@ -32,19 +32,19 @@ export class Administration {
 
     /**
      * @param {string} method
-     * @param {string} path below /api/v1/; names percent-encoded
+     * @param {string} path relative to /api/v1/, with names percent-encoded
      * @param {object} [body]
-     * @returns {Promise<any>} what JSON has
+     * @returns {Promise<any>} the parsed JSON response
      */
     async ask(method, path, body) {
         const headers = { "X-Auth-Token": this.session.token };
-        return (await answerOf(`/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
+        return (await fetchOk(`/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
     }
 
     /**
-     * The command that does the same as a button, as one pastes it into a shell.
+     * Returns the command that is equivalent to an action, quoted for a shell.
      *
-     * @param {string} command such as "user add": DIR follows
+     * @param {string} command such as "user add"; the cluster directory is appended
      * @param {...string} words
      */
     async command(command, ...words) {
@@ -53,13 +53,13 @@ export class Administration {
     }
 }
 
-/** As a shell takes it for one word. @param {string} word */
+/** Quotes a word for a shell. @param {string} word */
 export function quoted(word) {
     return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`;
 }
 
 /**
- * A page for administrators, with the way to the others.
+ * Creates an administration page with navigation to the others.
  *
  * @param {Administration} administration
  * @param {string} title
@@ -67,7 +67,7 @@ export function quoted(word) {
  * @returns {import("./workspace.js").View}
  */
 export function administrationView(administration, title, ...content) {
-    const pages = element("nav", { class: "pages", "aria-label": "Pages of the cluster" });
+    const pages = element("nav", { class: "pages", "aria-label": "Cluster pages" });
 
     /** @param {import("./cluster.js").ClusterReport} report */
     function fill({ has_users: hasUsers }) {

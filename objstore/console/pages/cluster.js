@@ -1,4 +1,4 @@
-// How the cluster is, for its administrators: the verdict, what speaks against it and what helps, nodes and drives.
+// The status page for administrators: the cluster's health, its problems and next steps, and its nodes and drives.
 
 import { administrationView } from "./administration.js";
 import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
@@ -7,28 +7,48 @@ import { addDrive, openDrive } from "./drives.js";
 import { countText, durationText, sizeText, timeText } from "./text.js";
 
 /**
- * What GET /api/v1/cluster answers.
+ * The response to GET /api/v1/cluster.
  *
  * @typedef {{name: string, problem: string, size_bytes: number, free_bytes: number, partitions: number,
  *     quarantined: number, errors: number, leaving: number, is_drained: boolean}} Drive
  * @typedef {{name: string, state: string, began_s: number | null, took_s: number | null, failures: number | null}} Daemon
  * @typedef {{name: string, state: string, problem?: string, drives: Drive[], daemons: Daemon[]}} ClusterNode
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
- * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s: null while nobody can tell
+ * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s is null while it is unknown
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, verdict: string, reasons: Reason[], moving: Moving,
  *     consistency: string[], nodes: ClusterNode[]}} ClusterReport
  */
 
-const AGAIN_MS = 10000;
+const REFRESH_MS = 10000;
 const MEANINGS = /** @type {Record<string, string>} */ ({
-    OK: "Nothing to do",
-    DEGRADED: "Somebody should look; there are copies to spare",
-    "DATA AT RISK": "The next fault may lose or hide data",
+    OK: "The cluster is healthy.",
+    DEGRADED: "The cluster needs attention.",
+    "DATA AT RISK": "Another failure may make data unavailable or lose it.",
 });
-const STATES = /** @type {Record<string, string>} */ ({ ready: "runs", held: "held down", silent: "does not answer" });
+const STATES = /** @type {Record<string, string>} */ ({ ready: "running", held: "stopped", silent: "unresponsive" });
+/** Kinds of problems whose text begins with a short sentence, such as "drive n2/d1 is missing". */
+const HEADLINES = ["disk", "node", "process", "full", "near-full"];
+/** Kinds of problems that leave it uncertain whether clients can reach all data. */
+const UNCERTAIN = ["unknown", "votes", "ring", "process"];
 
 /**
- * A word and a colour for a verdict.
+ * Summarizes the health in one line, such as "Drive n2/d1 is missing. All data is available."
+ *
+ * @param {string} verdict
+ * @param {Reason[]} reasons
+ */
+function summary(verdict, reasons) {
+    const cause = reasons.find(({ what }) => HEADLINES.includes(what))?.text.split(/[:;] | \(/)[0];
+    const headline = cause ? [`${cause[0].toUpperCase()}${cause.slice(1)}.`] : [];
+    if (verdict !== "DEGRADED") {
+        return [...headline, MEANINGS[verdict] ?? ""].join(" ");
+    }
+    const available = reasons.some(({ what }) => UNCERTAIN.includes(what)) ? [] : ["All data is available."];
+    return [headline[0] ?? MEANINGS.DEGRADED, ...available].join(" ");
+}
+
+/**
+ * Creates a label in the colour of a health state.
  *
  * @param {string} verdict
  * @param {string} [text]
@@ -39,13 +59,13 @@ export function verdictMark(verdict, text = verdict) {
 
 /**
  * @param {import("./administration.js").Administration} administration
- * @param {(report: ClusterReport) => void} seen called with each new state
+ * @param {(report: ClusterReport) => void} seen called with each new report
  * @returns {import("./workspace.js").View}
  */
 export function clusterView(administration, seen) {
     const content = element("div", { class: "sheet" }, element("p", { class: "faint" }, "Loading …"));
 
-    async function look() {
+    async function refresh() {
         try {
             const report = await administration.cluster();
             replaceContent(content, sheet(report));
@@ -55,16 +75,16 @@ export function clusterView(administration, seen) {
         }
     }
 
-    async function keepLooking() {
-        await look();
-        window.setTimeout(() => content.isConnected && keepLooking(), AGAIN_MS);
+    async function poll() {
+        await refresh();
+        window.setTimeout(() => content.isConnected && poll(), REFRESH_MS);
     }
 
     /** @param {ClusterReport} report */
     function sheet({ verdict, reasons, consistency, moving, nodes, takes_nodes: takesNodes }) {
         const add = element("button", { type: "button", click: () => void addNode(administration) }, icon("add"), "Add a node");
         return [
-            element("p", { class: "verdict" }, verdictMark(verdict), MEANINGS[verdict] ?? ""),
+            element("p", { class: "verdict" }, verdictMark(verdict), summary(verdict, reasons)),
             element("p", { class: "faint" }, consistency.length ? `Consistency is ${consistency.join("; ")}.` : ""),
             element("ul", { class: "reasons", "aria-label": "Reasons" }, ...reasons.map(reasonItem)),
             element("div", { class: "bar" }, element("h2", {}, "Nodes"), ...(takesNodes ? [add] : [])),
@@ -80,17 +100,17 @@ export function clusterView(administration, seen) {
             return element("li", {}, element("header", {}, element("h3", {}, nameOf(name)), mark), element("p", { class: "wrong" }, problem));
         }
         const open = element("button", { type: "button", class: "link", "aria-label": `Daemons of ${name}`, click: () => openDaemons(name, daemons) }, nameOf(name));
-        const add = iconButton("add", `Add a drive to ${name}`, () => addDrive(administration, name, look));
+        const add = iconButton("add", `Add a drive to ${name}`, () => addDrive(administration, name, refresh));
         const head = element("header", {}, element("h3", {}, open), element("span", { class: "line" }, mark, add));
-        return element("li", {}, head, ...drives.map((drive) => driveItem(drive, name, () => openDrive(administration, name, drive, look))));
+        return element("li", {}, head, ...drives.map((drive) => driveItem(drive, name, () => openDrive(administration, name, drive, refresh))));
     }
 
-    void keepLooking();
+    void poll();
     return administrationView(administration, "Status", content);
 }
 
 /**
- * Draw anew, and leave the keyboard where it is.
+ * Replaces the content and preserves the keyboard focus.
  *
  * @param {HTMLElement} content
  * @param {HTMLElement[]} children
@@ -104,7 +124,7 @@ function replaceContent(content, children) {
 }
 
 /**
- * Another machine joins by a command, which has a token that is told once.
+ * Creates a join token and shows, only once, the command that uses it.
  *
  * @param {import("./administration.js").Administration} administration
  */
@@ -112,19 +132,19 @@ async function addNode(administration) {
     const command = await administration.command("node token");
     openForm({
         title: "Add a node",
-        content: [element("p", {}, "A machine joins by a command with a token, which is good once, within an hour."), commandText(command)],
-        action: "Make a token",
+        content: [element("p", {}, "A new node joins by running a command with a token. The token can be used once and expires after an hour."), commandText(command)],
+        action: "Create token",
         async run() {
             const made = await administration.ask("POST", "node-tokens");
-            openSecrets("On the new machine", { Command: made.command });
+            openSecrets("Run on the new node", { Command: made.command });
         },
     });
 }
 
 /** @param {Moving} moving */
 function movingText({ partitions, left_s: left, steps }) {
-    const when = left === null ? "" : `, for about ${durationText(left)} more`;
-    const moving = partitions > 0 ? [`${countText(partitions, "partition")} move to other drives${when}.`] : [];
+    const when = left === null ? "" : `, about ${durationText(left)} remaining`;
+    const moving = partitions > 0 ? [`Moving ${countText(partitions, "partition")} to other drives${when}.`] : [];
     return steps ? [...moving, `Next step of the last change: ${steps}.`] : moving;
 }
 
@@ -136,13 +156,13 @@ function reasonItem({ severity, text, step, machine }) {
 }
 
 /**
- * What works in the background of a node, and how its last pass went.
+ * Shows a node's daemons and the result of each one's last pass.
  *
  * @param {string} node
  * @param {Daemon[]} daemons
  */
 function openDaemons(node, daemons) {
-    const head = ["Daemon", "State", "Last pass", "Took", "Failures"].map((text) => element("th", { scope: "col" }, text));
+    const head = ["Daemon", "State", "Last pass", "Duration", "Failures"].map((text) => element("th", { scope: "col" }, text));
     const rows = daemons.map(({ name, state, began_s: began, took_s: took, failures }) => {
         const cells = [state, began === null ? "none yet" : timeText(began), took === null ? "–" : `${took.toFixed(1)} s`, String(failures ?? "–")];
         return element("tr", {}, element("th", { scope: "row" }, name), ...cells.map((text) => element("td", {}, text)));
@@ -163,8 +183,8 @@ function driveItem({ name, problem, size_bytes, free_bytes, partitions, leaving,
     }
     const used = size_bytes - free_bytes;
     const percent = size_bytes > 0 ? Math.round((100 * used) / size_bytes) : 0;
-    const meter = element("meter", { min: 0, max: 100, high: 90, optimum: 0, value: percent, "aria-label": `Used of ${name}` });
-    const moving = leaving > 0 ? `${countText(leaving, "partition")} to move away` : "empty";
+    const meter = element("meter", { min: 0, max: 100, high: 90, optimum: 0, value: percent, "aria-label": `Space used on ${name}` });
+    const moving = leaving > 0 ? `${countText(leaving, "partition")} left to move` : "empty";
     return element(
         "div",
         { class: "drive" },

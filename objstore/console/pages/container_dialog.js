@@ -1,10 +1,10 @@
-// One container: who may read and write it, how much it takes, and whether it keeps earlier versions.
+// The settings dialog of a container: its ACLs, quotas and versioning.
 
 import { commandNote, openDialog, openForm } from "./dialogs.js";
 import { quoted } from "./administration.js";
 import { element, nameOf } from "./dom.js";
 
-const EVERYBODY = [".r:*", ".rlistings"];
+const PUBLIC_READ = [".r:*", ".rlistings"];
 const MIB = 1024 * 1024;
 /** Why S3 clients of other accounts cannot reach a shared container, by the result that the server reports. */
 const NAMING_PROBLEMS = new Map([
@@ -13,7 +13,7 @@ const NAMING_PROBLEMS = new Map([
 ]);
 
 /**
- * Raises RequestError, when its settings cannot be read.
+ * Opens the dialog. Throws RequestError if the settings cannot be read.
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
@@ -25,18 +25,18 @@ export async function openContainer(account, container) {
     const quota = Number(known("x-container-meta-quota-bytes"));
     const plain = { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "account:user …" };
 
-    const everybody = element("input", { type: "checkbox", checked: readers.includes(EVERYBODY[0]) });
-    const read = element("input", { ...plain, value: readers.filter((each) => !EVERYBODY.includes(each)).join(" ") });
+    const isPublic = element("input", { type: "checkbox", checked: readers.includes(PUBLIC_READ[0]) });
+    const read = element("input", { ...plain, value: readers.filter((each) => !PUBLIC_READ.includes(each)).join(" ") });
     const write = element("input", { ...plain, value: known("x-container-write").split(",").join(" ") });
     const versions = element("input", { type: "checkbox", checked: known("x-versions-enabled").toLowerCase() === "true" });
     const size = element("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: quota ? quota / MIB : "" });
     const count = element("input", { type: "number", min: 0, placeholder: "no limit", value: known("x-container-meta-quota-count") });
 
-    /** What is to be set, by the names that headers have. @returns {Record<string, string>} */
+    /** Returns the form's values by header name. @returns {Record<string, string>} */
     function wanted() {
         const listed = (/** @type {HTMLInputElement} */ field) => field.value.split(/[\s,]+/).filter(Boolean);
         return {
-            "X-Container-Read": [...(everybody.checked ? EVERYBODY : []), ...listed(read)].join(","),
+            "X-Container-Read": [...(isPublic.checked ? PUBLIC_READ : []), ...listed(read)].join(","),
             "X-Container-Write": listed(write).join(","),
             "X-Container-Meta-Quota-Bytes": size.value && String(Math.round(Number(size.value) * MIB)),
             "X-Container-Meta-Quota-Count": count.value,
@@ -51,12 +51,12 @@ export async function openContainer(account, container) {
         title: "Settings",
         content: [
             element("p", {}, nameOf(container, "whole")),
-            element("label", { class: "check" }, everybody, "Everybody may read it, without logging in"),
-            element("label", {}, "Users who may read it", read),
-            element("label", {}, "Users who may write to it", write),
-            element("label", {}, "Room in MiB", size),
-            element("label", {}, "Number of objects", count),
-            element("label", { class: "check" }, versions, "Keep earlier versions of what is replaced or deleted"),
+            element("label", { class: "check" }, isPublic, "Allow public read access"),
+            element("label", {}, "Users with read access", read),
+            element("label", {}, "Users with write access", write),
+            element("label", {}, "Quota (MiB)", size),
+            element("label", {}, "Quota (objects)", count),
+            element("label", { class: "check" }, versions, "Keep earlier versions of replaced and deleted objects"),
             command.node,
         ],
         action: "Save",

@@ -1,4 +1,4 @@
-// The containers of the account.
+// The list of the account's containers.
 
 import { quoted } from "./administration.js";
 import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
@@ -19,10 +19,10 @@ export function containersView(account) {
     const list = new RowList({
         label: "Containers",
         noun: "container",
-        columns: ["Name", "Objects", "Size", "Changed", ""],
+        columns: ["Name", "Objects", "Size", "Modified", ""],
         cells,
         more: (last) => account.containers({ marker: last?.name ?? "" }),
-        empty: () => element("div", { class: "nothing" }, icon("container"), element("p", {}, "No containers yet. Make one, and put files into it.")),
+        empty: () => element("div", { class: "nothing" }, icon("container"), element("p", {}, "No containers yet. Create one to upload files.")),
     });
 
     /** @param {ContainerRow} row */
@@ -37,7 +37,8 @@ export function containersView(account) {
     }
 
     /**
-     * Swift's account servers list no bytes for a container that keeps versions; the container itself knows them.
+     * Creates the size cell. Swift's account servers list 0 bytes for a versioned container, so its size is requested
+     * from the container itself.
      *
      * @param {ContainerRow} row
      */
@@ -49,7 +50,7 @@ export function containersView(account) {
                     row.bytes = bytes;
                     cell.textContent = sizeText(bytes);
                 },
-                () => {}, // What the listing says stays.
+                () => {}, // Keep the size from the listing.
             );
         }
         return cell;
@@ -57,12 +58,12 @@ export function containersView(account) {
 
     /** @param {ContainerRow} row */
     async function remove(row) {
-        // The counts of a listing lag behind.
+        // List the container, because the counts in an account listing lag behind.
         const [first] = await account.allVersions(row.name);
         confirmRemoval({
             title: "Delete this container?",
             name: row.name,
-            explanation: first ? "All that is in it is deleted with it, earlier versions included, for good." : "It is empty.",
+            explanation: first ? "All its objects, including earlier versions, will be permanently deleted." : "The container is empty.",
             holdsSomething: first !== undefined,
             command: `objstore rm -r ${quoted(row.name)}`,
             async run(say) {
@@ -80,14 +81,14 @@ export function containersView(account) {
             title: "New container",
             content: [
                 element("label", {}, "Name", name),
-                element("label", { class: "check" }, versions, "Keep earlier versions of what is replaced or deleted"),
+                element("label", { class: "check" }, versions, "Keep earlier versions of replaced and deleted objects"),
                 command.node,
             ],
             action: "Create",
             isReady: () => (command.update(), name.value !== ""),
             async run() {
                 if (name.value.includes("/")) {
-                    throw new Error("A name cannot have a slash in it.");
+                    throw new Error("A container name cannot contain a slash.");
                 }
                 await account.makeContainer(name.value, versions.checked);
                 await list.load();

@@ -1,9 +1,9 @@
-// Questions that need an answer before anything else: the browser's own <dialog>, which keeps the keyboard inside.
+// Modal dialogs, built on the browser's <dialog> element, which keeps the keyboard focus inside.
 
 import { element, iconButton, nameOf } from "./dom.js";
 
 /**
- * Show a dialog; it is gone when it is closed.
+ * Shows a dialog, which is removed from the document when it closes.
  *
  * @param {string} title
  * @param {...(Node | string | null)} content
@@ -19,15 +19,15 @@ export function openDialog(title, ...content) {
 }
 
 /**
- * A form in a dialog that does something, says what goes wrong, and closes when it is done.
+ * Shows a form in a dialog. Submitting it runs an action, which either closes the dialog or displays an error.
  *
  * @param {object} options
  * @param {string} options.title
  * @param {Node[]} options.content
- * @param {string} options.action what the button says
+ * @param {string} options.action the label of the submit button
  * @param {boolean} [options.isDangerous]
- * @param {(say: (text: string) => void) => Promise<void>} options.run say(): how far it is
- * @param {() => boolean} [options.isReady] whether the button may be pressed; asked at each input
+ * @param {(say: (text: string) => void) => Promise<void>} options.run the action; it can report its progress through say()
+ * @param {() => boolean} [options.isReady] whether the form can be submitted; called on each input
  */
 export function openForm({ title, content, action, isDangerous = false, run, isReady = () => true }) {
     const message = element("p", { role: "status" });
@@ -62,15 +62,15 @@ export function openForm({ title, content, action, isDangerous = false, run, isR
 }
 
 /**
- * Ask before something is deleted; where it holds something, its name has to be typed.
+ * Asks for confirmation of a deletion. If the item is not empty, the user must type its name.
  *
  * @param {object} options
  * @param {string} options.title
  * @param {string} options.name
  * @param {string} options.explanation
  * @param {boolean} options.holdsSomething
- * @param {string} [options.action] what the button says
- * @param {string} [options.command] that does the same
+ * @param {string} [options.action] the label of the submit button
+ * @param {string} [options.command] the equivalent command
  * @param {(say: (text: string) => void) => Promise<void>} options.run
  */
 export function confirmRemoval({ title, name, explanation, holdsSomething, action = "Delete", command, run }) {
@@ -92,15 +92,15 @@ export function confirmRemoval({ title, name, explanation, holdsSomething, actio
 }
 
 /**
- * @param {string} command that does what a button does
+ * @param {string} command the command that is equivalent to an action
  * @param {string} [title]
  */
-export function commandText(command, title = "The same by a command") {
+export function commandText(command, title = "Equivalent command") {
     return element("p", { class: "command" }, element("span", { class: "faint" }, title), element("code", {}, command));
 }
 
 /**
- * The command that does what a form does; update() writes it anew.
+ * Creates a note with the command that is equivalent to a form. update() refreshes it.
  *
  * @param {() => Promise<string>} command
  */
@@ -113,16 +113,16 @@ export function commandNote(command) {
 }
 
 /**
- * A button that copies what stands in a field.
+ * Creates a button that copies the content of a field.
  *
  * @param {HTMLInputElement} field
- * @param {HTMLElement} message where it says so
- * @param {string} [name] read out in place of what stands on it
+ * @param {HTMLElement} message receives the confirmation
+ * @param {string} [name] the label for screen readers
  */
 export function copyButton(field, message, name) {
     function copy() {
         field.select();
-        // Pages by http have no clipboard of their own; this older way they have.
+        // The Clipboard API is unavailable over plain HTTP, but execCommand() works.
         message.textContent = document.execCommand("copy") ? "Copied." : "Press Ctrl+C to copy it.";
     }
 
@@ -130,13 +130,13 @@ export function copyButton(field, message, name) {
 }
 
 /**
- * Show what is never shown again.
+ * Shows secrets that cannot be retrieved again.
  *
  * @param {string} title
- * @param {Record<string, string>} values by their labels
+ * @param {Record<string, string>} values the secrets by label
  */
 export function openSecrets(title, values) {
-    const message = element("p", { role: "status" }, "Keep it now: it is not shown again.");
+    const message = element("p", { role: "status" }, "Copy this now. It will not be shown again.");
     const fields = Object.entries(values).map(([label, value]) => {
         const field = element("input", { readonly: true, value, focus: () => field.select() });
         return element("div", { class: "copied" }, element("label", {}, label, field), copyButton(field, message, `Copy ${label}`));

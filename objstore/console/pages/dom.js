@@ -1,10 +1,10 @@
-// Makes DOM nodes. Text goes in as text and never as markup: names of objects may hold anything.
+// Creation of DOM nodes. Strings always become text and never markup, because object names can contain anything.
 
 /** @typedef {Node | string | null} Child */
 
 /**
- * An element. Of `properties`, functions are listeners (`click`), true is an attribute without a value, false and null
- * are none.
+ * Creates an element. In `properties`, a function is an event listener, true is an attribute without a value, and false
+ * and null are omitted.
  *
  * @template {keyof HTMLElementTagNameMap} K
  * @param {K} name
@@ -28,7 +28,7 @@ export function element(name, properties = {}, ...children) {
 const SVG = "http://www.w3.org/2000/svg";
 
 /**
- * A part of a picture.
+ * Creates an SVG element.
  *
  * @template {keyof SVGElementTagNameMap} K
  * @param {K} name
@@ -60,7 +60,7 @@ const ICONS = {
 };
 
 /**
- * A picture beside text that says the same.
+ * Creates a decorative icon, which screen readers skip.
  *
  * @param {keyof typeof ICONS} name
  */
@@ -70,17 +70,17 @@ export function icon(name) {
 }
 
 /**
- * A name as its owner wrote it, in a box of its own: what is written from right to left turns nothing around it.
+ * Creates a name with bidirectional isolation, so that right-to-left text cannot reorder its surroundings.
  *
  * @param {string} name
- * @param {string} [kind] more classes
+ * @param {string} [kind] additional CSS classes
  */
 export function nameOf(name, kind = "") {
     return element("bdi", { class: `name ${kind}`.trim(), title: name }, name);
 }
 
 /**
- * A button with a picture, whose text is read out but not shown.
+ * Creates an icon button whose label is read by screen readers but not displayed.
  *
  * @param {keyof typeof ICONS} picture
  * @param {string} label
@@ -93,10 +93,10 @@ export function iconButton(picture, label, click) {
 const TYPING_MS = 200;
 
 /**
- * A field for the beginning of names, or a part of them.
+ * Creates a search field.
  *
  * @param {string} label
- * @param {() => void} search called when somebody has stopped typing for a moment
+ * @param {() => void} search called when the user pauses typing
  */
 export function searchField(label, search) {
     let timer = 0;
@@ -113,7 +113,7 @@ export function searchField(label, search) {
 const announcer = element("div", { class: "unseen", role: "status" });
 
 /**
- * Have a screen reader say something that others see.
+ * Announces a visible change to screen readers.
  *
  * @param {string} text
  */

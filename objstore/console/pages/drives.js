@@ -1,11 +1,11 @@
-// Drives of a node: what is known of one, and changes of them, whose plan is shown before anything moves.
+// The dialogs for a drive's details and for changes of drives, which show a plan before anything moves.
 
 import { commandText, openDialog, openForm } from "./dialogs.js";
 import { element, nameOf } from "./dom.js";
 import { countText, durationText, sizeText } from "./text.js";
 
 /**
- * What POST /api/v1/drive-plans takes and answers.
+ * The request and response of POST /api/v1/drive-plans.
  *
  * @typedef {{action: string, node: string, drive: string, by?: string, is_lost?: boolean}} Change
  * @typedef {{name: string, gains: number, gives: number, bytes: number}} PlannedDrive
@@ -26,7 +26,7 @@ export function openDrive(administration, node, drive, changed) {
     const { name, problem, size_bytes: size, free_bytes: free, partitions, quarantined, errors, leaving, is_drained: isDrained } = drive;
     const known = problem
         ? { Problem: problem }
-        : { Size: sizeText(size), Free: sizeText(free), Partitions: countText(partitions, "partition"), "To move away": leaving ? countText(leaving, "partition") : "none", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Errors of the drive": errors ? String(errors) : "none known" };
+        : { Size: sizeText(size), Free: sizeText(free), Partitions: countText(partitions, "partition"), "Left to move": leaving ? countText(leaving, "partition") : "none", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
     const facts = Object.entries(known).flatMap(([key, value]) => [element("dt", {}, key), element("dd", {}, value)]);
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click: () => (dialog.close(), click()) }, text);
     const drain = button("Drain", () => void openPlan(administration, "Drain this drive?", { action: "drain", node, drive: name }, changed));
@@ -37,7 +37,7 @@ export function openDrive(administration, node, drive, changed) {
         const lost = lostBox(problem !== "");
         openForm({
             title: `Remove ${node}/${name}`,
-            content: [element("p", {}, "A drive leaves the cluster when it is drained and empty."), lost.node],
+            content: [element("p", {}, "A drive can be removed once it is drained and empty."), lost.node],
             action: "Show the plan",
             run: () => openPlan(administration, "Remove this drive?", { action: "remove", node, drive: name, is_lost: lost.box.checked }, changed),
         });
@@ -65,7 +65,7 @@ export function addDrive(administration, node, changed) {
     const drive = driveField();
     openForm({
         title: `Add a drive to ${node}`,
-        content: [element("p", {}, "Its share of all partitions moves there."), element("label", {}, "New drive", drive)],
+        content: [element("p", {}, "The new drive receives its share of all partitions."), element("label", {}, "New drive", drive)],
         action: "Show the plan",
         isReady: () => drive.value !== "",
         run: () => openPlan(administration, "Add this drive?", { action: "add", node, drive: drive.value }, changed),
@@ -73,17 +73,17 @@ export function addDrive(administration, node, changed) {
 }
 
 function driveField() {
-    return element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "name of its directory, such as d2" });
+    return element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "directory name, such as d2" });
 }
 
-/** @param {boolean} isDead what one would think of it */
+/** @param {boolean} isDead whether the box is initially checked */
 function lostBox(isDead) {
     const box = element("input", { type: "checkbox", checked: isDead });
-    return { box, node: element("label", { class: "check" }, box, "It is dead: nothing on it will ever be read again") };
+    return { box, node: element("label", { class: "check" }, box, "The drive is dead, and its data will never be read again") };
 }
 
 /**
- * Show what a change would move, and do it if that is wanted. Raises RequestError.
+ * Shows the plan for a change, and applies it if the user confirms. Throws RequestError.
  *
  * @param {Administration} administration
  * @param {string} title
@@ -95,7 +95,7 @@ async function openPlan(administration, title, change, changed) {
     const plan = await administration.ask("POST", "drive-plans", change);
     const name = element("p", {}, nameOf(`${change.node}/${change.drive}${change.by ? ` → ${change.by}` : ""}`, "whole"));
     if (plan.refusals.length > 0) {
-        openDialog("This cannot be done", name, ...plan.refusals.map((refusal) => element("p", {}, refusal)));
+        openDialog("The change was refused", name, ...plan.refusals.map((refusal) => element("p", {}, refusal)));
         return;
     }
     const notes = element("div", { class: "notes" }, ...plan.notes.map((note) => element("p", {}, note)));
@@ -114,19 +114,19 @@ async function openPlan(administration, title, change, changed) {
 /** @param {Plan} plan */
 function costText({ moves, bytes, steps, is_more: isMore, copying_s: copying }) {
     if (moves === 0) {
-        return "Nothing has to move.";
+        return "No data has to move.";
     }
     const more = isMore ? " or more" : "";
     const copied = bytes > 0 ? `, ${sizeText(bytes)}: about ${durationText(copying)} of copying` : "";
-    const later = steps > 1 ? ` One copy of a partition moves at a time, in ${steps}${more} steps; each follows by itself when everything is in its place.` : "";
-    return `${countText(moves, "copy", "copies")} of partitions${more} move${copied}.${later}`;
+    const later = steps > 1 ? ` One replica of each partition moves at a time, in ${steps}${more} steps. Each step starts automatically when replication has finished.` : "";
+    return `${countText(moves, "partition replica")}${more} will move${copied}.${later}`;
 }
 
 /** @param {PlannedDrive[]} drives */
 function drivesTable(drives) {
     const cell = (/** @type {string | number} */ text) => element("td", {}, String(text));
     const rows = drives.slice(0, ROWS_MAX).map(({ name, gains, gives, bytes }) => element("tr", {}, element("th", { scope: "row" }, nameOf(name)), cell(gains), cell(gives), cell(sizeText(bytes))));
-    const head = ["Drive", "Gets", "Gives", "Bytes"].map((text) => element("th", { scope: "col" }, text));
+    const head = ["Drive", "Gains", "Loses", "Bytes"].map((text) => element("th", { scope: "col" }, text));
     const more = drives.length > ROWS_MAX ? element("p", { class: "faint" }, `and ${drives.length - ROWS_MAX} more`) : null;
     return element("div", { class: "scrolled" }, element("table", {}, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...rows)), more);
 }

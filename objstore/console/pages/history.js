@@ -1,18 +1,18 @@
-// The last 24 hours of requests: how many, how long they took, what went wrong, and bytes.
+// Charts of the last 24 hours of requests: rate, latency, errors and throughput.
 
 import { administrationView } from "./administration.js";
 import { drawing, element, icon } from "./dom.js";
 import { numberText, sizeText, timeText } from "./text.js";
 
 /**
- * What GET /api/v1/requests answers: five minutes each. minutes: of which there are numbers.
+ * One five-minute span in the response to GET /api/v1/requests. `minutes` is the number of minutes that have data.
  *
  * @typedef {{began_s: number, minutes: number, requests: number, refused: number, failed: number, received_bytes: number,
  *     sent_bytes: number, median_s: number | null, slow_s: number | null}} Span
  * @typedef {{name: string, hue: string, value: (span: Span) => number | null}} Series
  */
 
-const AGAIN_MS = 60000;
+const REFRESH_MS = 60000;
 const HEIGHT = 100;
 const SPANS_PER_HOUR = 12;
 const count = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
@@ -27,11 +27,11 @@ const duration = (seconds) => (seconds < 1 ? `${count.format(seconds * 1000)} ms
 const CHARTS = /** @type {{title: string, text: (value: number) => string, series: Series[]}[]} */ ([
     { title: "Requests", text: countRate, series: [{ name: "All", hue: "hue-0", value: (span) => span.requests / span.minutes }] },
     {
-        title: "Time for an answer",
+        title: "Latency",
         text: duration,
         series: [
-            { name: "Half took up to", hue: "hue-0", value: (span) => span.median_s },
-            { name: "99 of 100 up to", hue: "hue-1", value: (span) => span.slow_s },
+            { name: "p50", hue: "hue-0", value: (span) => span.median_s },
+            { name: "p99", hue: "hue-1", value: (span) => span.slow_s },
         ],
     },
     {
@@ -43,7 +43,7 @@ const CHARTS = /** @type {{title: string, text: (value: number) => string, serie
         ],
     },
     {
-        title: "Bytes",
+        title: "Throughput",
         text: sizeRate,
         series: [
             { name: "Received", hue: "hue-2", value: (span) => span.received_bytes / span.minutes / 60 },
@@ -59,7 +59,7 @@ const CHARTS = /** @type {{title: string, text: (value: number) => string, serie
 export function historyView(administration) {
     const content = element("div", { class: "sheet" }, element("p", { class: "faint" }, "Loading …"));
 
-    async function look() {
+    async function refresh() {
         try {
             /** @type {{spans: Span[], notes: string[]}} */
             const { spans, notes } = await administration.ask("GET", "requests");
@@ -69,23 +69,23 @@ export function historyView(administration) {
         } catch (error) {
             content.replaceChildren(element("p", { class: "wrong", role: "alert" }, error instanceof Error ? error.message : String(error)));
         }
-        window.setTimeout(() => content.isConnected && look(), AGAIN_MS);
+        window.setTimeout(() => content.isConnected && refresh(), REFRESH_MS);
     }
 
-    void look();
+    void refresh();
     return administrationView(administration, "Requests", content);
 }
 
 function nothing() {
-    return element("div", { class: "nothing" }, icon("object"), element("p", {}, "The first minute is not over yet."));
+    return element("div", { class: "nothing" }, icon("object"), element("p", {}, "No data yet. Statistics appear after the first minute."));
 }
 
 /**
  * @param {Span[]} spans
- * @param {boolean} isOpen whether the table is
+ * @param {boolean} isOpen whether the table is expanded
  */
 function sheet(spans, isOpen) {
-    const summary = element("summary", {}, "Hour by hour");
+    const summary = element("summary", {}, "Hourly totals");
     return [
         element("div", { class: "charts" }, ...CHARTS.map((chart) => chartOf(chart, spans))),
         element("details", { open: isOpen }, summary, element("div", { class: "scrolled" }, hours(spans))),
@@ -93,7 +93,8 @@ function sheet(spans, isOpen) {
 }
 
 /**
- * Lines over a day. What is under the pointer is told in words; the table below has numbers for everybody.
+ * Creates a line chart of one day. The legend shows the values under the pointer, and the table below is the accessible
+ * alternative.
  *
  * @param {{title: string, text: (value: number) => string, series: Series[]}} chart
  * @param {Span[]} spans
@@ -109,7 +110,7 @@ function chartOf({ title, text, series }, spans) {
     const last = spans.map((span) => span.minutes > 0).lastIndexOf(true);
 
     /** @param {number} index */
-    function tell(index) {
+    function showValues(index) {
         when.textContent = timeText(spans[index].began_s);
         legend.forEach(({ name, hue, node }, row) => {
             const value = rows[row].values[index];
@@ -122,22 +123,22 @@ function chartOf({ title, text, series }, spans) {
         const { left, width } = plot.getBoundingClientRect();
         const index = Math.min(spans.length - 1, Math.max(0, Math.round(((event.clientX - left) / width) * (spans.length - 1))));
         marker.setAttribute("d", `M${index} 0V${HEIGHT}`);
-        tell(index);
+        showValues(index);
     }
 
     function leave() {
         marker.removeAttribute("d");
-        tell(last);
+        showValues(last);
     }
 
     const plot = element("div", { class: "plot", pointermove: point, pointerleave: leave }, element("span", { class: "most" }, text(most)), picture);
     const ends = [0, 0.25, 0.5, 0.75, 1].map((part) => element("span", {}, timeText(spans[Math.round(part * (spans.length - 1))].began_s)));
-    tell(last);
+    showValues(last);
     return element("section", { class: "chart" }, element("div", { class: "line" }, element("h2", {}, title), when), element("div", { class: "legend" }, ...legend.map(({ node }) => node)), plot, element("div", { class: "hours", "aria-hidden": "true" }, ...ends));
 }
 
 /**
- * A line, broken where there is no value; a single value is a dot.
+ * Returns an SVG path with gaps where values are missing. An isolated value becomes a dot.
  *
  * @param {(number | null)[]} values
  * @param {number} most
@@ -156,7 +157,7 @@ function pathOf(values, most) {
 
 /** @param {Span[]} spans */
 function hours(spans) {
-    const head = ["From", "Requests", "Refused", "Failed", "99 of 100 up to", "Received", "Sent"].map((text) => element("th", { scope: "col" }, text));
+    const head = ["From", "Requests", "Refused", "Failed", "p99", "Received", "Sent"].map((text) => element("th", { scope: "col" }, text));
     const rows = [];
     for (let start = spans.length - SPANS_PER_HOUR; start >= 0; start -= SPANS_PER_HOUR) {
         const hour = spans.slice(start, start + SPANS_PER_HOUR);

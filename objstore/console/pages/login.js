@@ -1,4 +1,4 @@
-// The form by which somebody logs in: with a key of the cluster, or with a password of Keystone where that is asked.
+// The login form, for a key of the cluster or, where Keystone is used, a Keystone password.
 
 import { logIn, logInAtKeystone, storage } from "./account.js";
 import { element, icon } from "./dom.js";
@@ -11,8 +11,8 @@ export function loginView(entered, notice) {
     const plain = { autocapitalize: "none", spellcheck: "false" };
     const user = element("input", { name: "user", autocomplete: "username", ...plain, required: true, autofocus: true, placeholder: "account:user" });
     const key = element("input", { name: "key", type: "password", autocomplete: "current-password", required: true });
-    const project = element("input", { name: "project", autocomplete: "on", ...plain, placeholder: "none, for account:user" });
-    const domain = element("input", { name: "domain", autocomplete: "on", ...plain, placeholder: "the default one" });
+    const project = element("input", { name: "project", autocomplete: "on", ...plain, placeholder: "leave empty for account:user" });
+    const domain = element("input", { name: "domain", autocomplete: "on", ...plain, placeholder: "default" });
     const ofKeystone = element("div", { class: "fields", hidden: true }, element("label", {}, "Project", project), element("label", {}, "Domain", domain));
     const submit = element("button", { type: "submit", class: "main" }, "Log in");
     const message = element("p", { class: "wrong", role: "alert" }, notice);
@@ -49,7 +49,7 @@ export function loginView(entered, notice) {
             project.required = !logins.includes("key");
             user.placeholder = project.required ? "" : user.placeholder;
         },
-        () => {}, // Whoever logs in is told.
+        () => {}, // The login attempt reports the error.
     );
     return element("main", { class: "login" }, form);
 }

@@ -1,14 +1,14 @@
-// Where the page begins: with a form to log in, or with what is behind it for who is logged in. That comes while somebody
-// types, so that the form need not wait for it.
+// The entry point, which shows the login form or, if there is a session, the workspace. The workspace loads while the
+// user types, so that the form need not wait for it.
 
 import { savedSession } from "./account.js";
 import { loginView } from "./login.js";
 
-/** @param {string} [notice] why somebody has to log in again */
+/** @param {string} [notice] why the user has to log in again */
 function showLogin(notice = "") {
     document.title = "Log in – objstore";
     document.body.replaceChildren(loginView(showAccount, notice));
-    import("./workspace.js").catch(() => {}); // Asked for again when somebody has logged in.
+    import("./workspace.js").catch(() => {}); // The import is retried after the login.
 }
 
 /** @param {import("./account.js").Session} session */
@@ -17,11 +17,11 @@ async function showAccount(session) {
         const workspace = await import("./workspace.js");
         workspace.showAccount(session, showLogin);
     } catch {
-        showLogin("The console does not answer, or another release runs by now. Load this page again.");
+        showLogin("The console is not responding or has been upgraded. Reload this page.");
     }
 }
 
-// A file that is dropped beside a container would take the place of the page.
+// Otherwise a file that is dropped outside a container would replace the page.
 for (const kind of ["dragover", "drop"]) {
     window.addEventListener(kind, (event) => event.preventDefault());
 }

@@ -1,4 +1,4 @@
-// One object: what it looks like, what is known of it, its earlier versions, and links to it.
+// The dialog for one object: its preview, metadata, earlier versions and links.
 
 import { openAccess } from "./access_dialog.js";
 import { quoted } from "./administration.js";
@@ -18,43 +18,43 @@ const TEXTS = /^(text\/|application\/(json|javascript|xml|yaml|x-yaml|toml|x-sh)
 const LIFETIMES = { "1 hour": 3600, "1 day": 86400, "7 days": 7 * 86400, "30 days": 30 * 86400 };
 const EXPIRIES = { "in 1 day": 86400, "in 7 days": 7 * 86400, "in 30 days": 30 * 86400, "in 1 year": 365 * 86400, never: 0 };
 
-/** As commands take it. @param {string} seconds */
+/** Formats a duration as a command argument. @param {string} seconds */
 const wordOf = (seconds) => (Number(seconds) ? `${Number(seconds) / 3600}h` : "never");
 
 /**
  * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {ObjectRow} row
- * @param {{remove: () => void, changed: () => void}} then remove: asks whether it is to be deleted
+ * @param {{remove: () => void, changed: () => void}} then remove() asks for confirmation and deletes the object
  */
 export function openObject(account, container, row, { remove, changed }) {
     const message = element("p", { role: "status" });
     const preview = element("div", { class: "preview" });
-    const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Changed: dateText(row.last_modified) }));
+    const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
     const versions = element("section", { hidden: true });
-    const download = () => tell(async () => location.assign(await account.link(container, row.name)));
+    const download = () => attempt(async () => location.assign(await account.link(container, row.name)));
     const footer = element(
         "footer",
         {},
         element("button", { type: "button", click: () => (dialog.close(), remove()) }, icon("remove"), "Delete"),
         element("button", { type: "button", click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
-        // The answer is an attachment: the page stays.
+        // The response is an attachment, so the browser stays on this page.
         element("button", { type: "button", class: "main", click: download }, icon("download"), "Download"),
     );
     const name = element("p", {}, nameOf(row.name, "whole"));
     const expiry = element("button", { type: "button", click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
-    const tags = element("button", { type: "button", click: () => tell(() => openTags(account, container, row.name, () => dialog.close())) }, "Tags");
+    const tags = element("button", { type: "button", click: () => attempt(() => openTags(account, container, row.name, () => dialog.close())) }, "Tags");
     const access = element("button", { type: "button", click: () => openAccess(account, container, row.name) }, "Access");
     footer.prepend(expiry, tags, access);
     const place = quoted(`${container}/${row.name}`);
-    const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(`objstore cp ${quoted(`objstore:${container}/${row.name}`)} .`, "Download it by a command"), footer);
+    const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(`objstore cp ${quoted(`objstore:${container}/${row.name}`)} .`, "Download command"), footer);
 
     /**
-     * Do something, and say what goes wrong.
+     * Runs an action and displays any error.
      *
      * @param {() => Promise<void>} act
      */
-    async function tell(act) {
+    async function attempt(act) {
         try {
             await act();
         } catch (error) {
@@ -70,24 +70,24 @@ export function openObject(account, container, row, { remove, changed }) {
         changed();
     }
 
-    void tell(async () => {
+    void attempt(async () => {
         preview.replaceChildren(...(await previewOf(account, container, row)));
     });
-    void tell(async () => {
+    void attempt(async () => {
         const { metadata, deletedAt } = await account.metadata(container, row.name);
-        const end = /** @type {Record<string, string>} */ (deletedAt ? { "Deletes itself": dateText(new Date(deletedAt * 1000).toISOString()) } : {});
+        const end = /** @type {Record<string, string>} */ (deletedAt ? { Expires: dateText(new Date(deletedAt * 1000).toISOString()) } : {});
         facts.append(...pairs({ ...end, ...metadata }));
         const tagged = Object.entries(await account.tags(container, row.name)).map(([key, value]) => `${key}=${value}`);
         facts.append(...pairs(tagged.length > 0 ? { Tags: tagged.join(", ") } : {}));
         const older = (await account.versions(container, row.name)).filter((version) => !version.is_latest);
-        const items = older.map((version) => versionItem(version, () => tell(() => restore(version))));
+        const items = older.map((version) => versionItem(version, () => attempt(() => restore(version))));
         versions.append(element("h3", {}, "Earlier versions"), element("ul", { class: "versions" }, ...items), commandText(`objstore versions ${place} --restore ID`));
         versions.hidden = older.length === 0;
     });
 }
 
 /**
- * Have it delete itself.
+ * Opens the form that sets an object's expiry.
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
@@ -99,7 +99,7 @@ function openExpiry(account, container, name) {
     const command = commandNote(async () => `objstore expire ${quoted(`${container}/${name}`)} ${wordOf(when.value)}`);
     openForm({
         title: "Expire",
-        content: [element("p", {}, nameOf(name, "whole")), element("label", {}, "It deletes itself", when), command.node],
+        content: [element("p", {}, nameOf(name, "whole")), element("label", {}, "Delete the object", when), command.node],
         action: "Save",
         isReady: () => (command.update(), true),
         run: () => account.expire(container, name, Number(when.value)),
@@ -122,7 +122,7 @@ function versionItem(version, restore) {
 }
 
 /**
- * A picture, a sound, a film, the beginning of a text, or a document; nothing for all else.
+ * Returns a preview of an image, audio, video, PDF or the beginning of a text, and nothing for other types.
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
@@ -138,7 +138,7 @@ async function previewOf(account, container, row) {
     }
     const [, player] = row.content_type.match(/^(audio|video)\//) ?? [];
     if (player === "audio" || player === "video") {
-        // Its metadata alone: what is played is fetched piece by piece.
+        // Preload only the metadata. The content is fetched in ranges during playback.
         return [element(player, { controls: true, preload: "metadata", "aria-label": "Preview", src: `${await account.link(container, row.name)}&inline` })];
     }
     if (/^application\/pdf\b/.test(row.content_type)) {
@@ -146,14 +146,14 @@ async function previewOf(account, container, row) {
     }
     if (TEXTS.test(row.content_type)) {
         const text = await account.beginning(container, row.name, TEXT_BYTES);
-        const more = row.bytes > TEXT_BYTES ? element("p", { class: "faint" }, `The first ${sizeText(TEXT_BYTES)}`) : null;
+        const more = row.bytes > TEXT_BYTES ? element("p", { class: "faint" }, `Showing the first ${sizeText(TEXT_BYTES)}`) : null;
         return [element("pre", { tabindex: 0, "aria-label": "Preview" }, text), ...(more ? [more] : [])];
     }
     return [];
 }
 
 /**
- * Make a link for somebody else.
+ * Opens the dialog that creates a temporary URL for sharing.
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
@@ -164,10 +164,10 @@ function openShare(account, container, name) {
     const lifetime = element("select", { change: make }, ...options);
     const link = element("input", { readonly: true, focus: () => link.select() });
     const message = element("p", { role: "status" });
-    const note = element("p", { class: "faint" }, "Whoever has the link can read the object until it expires.");
+    const note = element("p", { class: "faint" }, "Anyone with the link can read the object until the link expires.");
     const code = element("div", {});
     const command = commandNote(async () => `objstore temp-url ${quoted(`${container}/${name}`)} --expires ${wordOf(lifetime.value)}`);
-    const fields = [element("label", {}, "Good for", lifetime), element("label", {}, "Link", link)];
+    const fields = [element("label", {}, "Valid for", lifetime), element("label", {}, "Link", link)];
     openDialog("Share", element("p", {}, nameOf(name, "whole")), ...fields, code, note, command.node, message, element("footer", {}, copyButton(link, message)));
 
     async function make() {

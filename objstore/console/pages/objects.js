@@ -1,4 +1,4 @@
-// What is in a container: folders, which are beginnings of names up to a slash, and objects.
+// The list of a container's objects and folders. A folder is a common name prefix that ends with a slash.
 
 import { openAccess } from "./access_dialog.js";
 import { quoted } from "./administration.js";
@@ -16,13 +16,13 @@ import { chosenFiles, droppedFiles } from "./uploads.js";
 /** @typedef {import("./account.js").FolderRow} FolderRow */
 
 const PAUSE_MS = 200;
-const REFRESHED_MAX = 5000; // A longer list is not asked for again at each upload.
+const REFRESHED_MAX = 5000; // A longer list is not reloaded after each upload.
 
 /**
- * The address of a container's view, or of a folder in it.
+ * Returns the address of the view of a container, or of a folder in it.
  *
  * @param {string} container
- * @param {string} [folder] with a slash at its end
+ * @param {string} [folder] with a trailing slash
  */
 export function addressOf(container, folder = "") {
     return `#/in/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
@@ -36,17 +36,17 @@ export function addressOf(container, folder = "") {
  * @returns {import("./workspace.js").View}
  */
 export function objectsView(account, uploads, container, folder) {
-    const search = searchField("Names that begin with", () => void list.load());
+    const search = searchField("Filter by prefix", () => void list.load());
     let timer = 0;
 
     /** @type {RowList<ObjectRow | FolderRow>} */
     const list = new RowList({
         label: "Objects",
         noun: "item",
-        columns: ["Name", "Size", "Changed", ""],
+        columns: ["Name", "Size", "Modified", ""],
         cells: (row) => ("subdir" in row ? folderCells(row) : objectCells(row)),
         more: (last) => account.objects(container, { prefix: folder + search.input.value, marker: last ? keyOf(last) : "" }),
-        empty: () => element("div", { class: "nothing" }, icon("upload"), element("p", {}, search.input.value ? "No name here begins so." : "Nothing is here yet. Drop files or folders, or choose them.")),
+        empty: () => element("div", { class: "nothing" }, icon("upload"), element("p", {}, search.input.value ? "No names start with this prefix." : "No objects yet. Drop files or folders here, or use the upload buttons.")),
     });
 
     /** @param {FolderRow} row */
@@ -77,7 +77,7 @@ export function objectsView(account, uploads, container, folder) {
         confirmRemoval({
             title: "Delete this object?",
             name: row.name,
-            explanation: "It is gone for good, unless its container keeps versions.",
+            explanation: "The object will be permanently deleted, unless its container keeps versions.",
             holdsSomething: false,
             command: `objstore rm ${quoted(`${container}/${row.name}`)}`,
             async run() {
@@ -92,7 +92,7 @@ export function objectsView(account, uploads, container, folder) {
         confirmRemoval({
             title: "Delete this folder?",
             name: row.subdir,
-            explanation: "All that is in it is deleted with it, for good, unless its container keeps versions.",
+            explanation: "All objects in the folder will be permanently deleted, unless the container keeps versions.",
             holdsSomething: true,
             command: `objstore rm -r ${quoted(`${container}/${row.subdir}`)}`,
             async run(say) {
@@ -109,7 +109,7 @@ export function objectsView(account, uploads, container, folder) {
     }
 
     /**
-     * A button that lets somebody choose files, or a folder.
+     * Creates a button that opens the browser's file or folder picker.
      *
      * @param {string} text
      * @param {boolean} isFolder
@@ -182,7 +182,7 @@ function keyOf(row) {
 }
 
 /**
- * Where one is, with a link to each place above it.
+ * Creates the breadcrumb trail, with a link to each parent.
  *
  * @param {string} container
  * @param {string} folder
@@ -195,5 +195,5 @@ function path(container, folder) {
         const isLast = at === all.length - 1;
         return element("li", {}, isLast ? element("h1", {}, nameOf(name)) : element("a", { href }, nameOf(name)));
     });
-    return element("nav", { "aria-label": "Where you are" }, element("ol", { class: "path" }, ...items));
+    return element("nav", { "aria-label": "Breadcrumb" }, element("ol", { class: "path" }, ...items));
 }

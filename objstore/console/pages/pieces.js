@@ -1,7 +1,7 @@
-// Where the pieces of large objects lie, and which of them belong to one object alone.
+// The location of a large object's segments, and the check whether they belong to that object alone.
 //
-// They have the names that `objstore cp` gives them, so that the command cleans up after the console, and the other way
-// round:  CONTAINER_segments/OBJECT/objstore/<changed>-<size>-<piece size>/<number>
+// Segments are named as by `objstore cp`, so that the command and the console can clean up after each other:
+// CONTAINER_segments/OBJECT/objstore/<modified>-<size>-<segment size>/<number>
 
 import { mayKeepVersions } from "./removal.js";
 
@@ -16,7 +16,7 @@ function containerOf(container) {
 }
 
 /**
- * The container for the pieces of another's objects, made when it is missing: with the same storage policy.
+ * Returns the name of a container's segment container, and creates it with the same storage policy if it is missing.
  *
  * @param {Account} account
  * @param {string} container
@@ -31,7 +31,7 @@ export async function containerOfPieces(account, container) {
 }
 
 /**
- * What the names of an object's pieces begin with.
+ * Returns the name prefix of an object's segments.
  *
  * @param {string} name
  */
@@ -40,7 +40,7 @@ export function prefixOfPieces(name) {
 }
 
 /**
- * The pieces of an object, as CONTAINER/OBJECT, that were put there for it alone and that nothing else may read.
+ * Returns the segments, as CONTAINER/OBJECT, that were uploaded for this object alone and that nothing else can use.
  *
  * @param {Account} account
  * @param {string} container
@@ -53,8 +53,8 @@ export async function ownPieces(account, container, name) {
     if (!isLarge || (await mayKeepVersions(account, container))) {
         return [];
     }
-    const answer = await account.ask("GET", path, { query: { "multipart-manifest": "get" } });
-    const pieces = /** @type {{name?: string}[]} */ (await answer.json());
+    const response = await account.ask("GET", path, { query: { "multipart-manifest": "get" } });
+    const pieces = /** @type {{name?: string}[]} */ (await response.json());
     const own = `/${containerOf(container)}/${prefixOfPieces(name)}`;
     return pieces.flatMap((piece) => (piece.name?.startsWith(own) ? [piece.name.slice(1)] : []));
 }

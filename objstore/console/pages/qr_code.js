@@ -1,13 +1,13 @@
-// A text as a QR code (ISO/IEC 18004): bytes, with the least error correction, L, which is plenty on a screen.
+// A QR code encoder (ISO/IEC 18004) for byte mode and error correction level L, which is sufficient on a screen.
 //
-// Data and their checks become codewords of eight bits; these go up and down through the modules that no fixed pattern
-// has, turned over by the one of eight masks that looks least like a pattern itself.
+// The data and the error correction form 8-bit codewords. They are placed in a zigzag through the modules that no
+// function pattern occupies, and are inverted by whichever of the eight masks has the lowest penalty.
 
 import { drawing } from "./dom.js";
 
 const QUIET = 4;
 const VERSIONS = 40;
-/** By version: blocks, and codewords of error correction in each. Table 9 of the standard. */
+/** The number of blocks, and of error correction codewords per block, by version (table 9 of the standard). */
 const BLOCKS = [1, 1, 1, 1, 1, 2, 2, 2, 2, 4, 4, 4, 4, 4, 6, 6, 6, 6, 7, 8, 8, 9, 9, 10, 12, 12, 12, 13, 14, 15, 16, 17, 18, 19, 19, 20, 21, 22, 24, 25];
 const CHECKS = [7, 10, 15, 20, 26, 18, 20, 24, 30, 18, 20, 24, 26, 30, 22, 24, 28, 30, 28, 28, 28, 28, 30, 30, 26, 28, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30];
 const LEVEL = 1;
@@ -22,13 +22,13 @@ const MASKS = /** @type {((x: number, y: number) => boolean)[]} */ ([
     (x, y) => (((x + y) % 2) + ((x * y) % 3)) % 2 === 0,
 ]);
 
-/** Rows of modules: 1 is dark, 0 light, null not decided yet. @typedef {(0 | 1 | null)[][]} Modules */
+/** Rows of modules, where 1 is dark, 0 is light and null is unassigned. @typedef {(0 | 1 | null)[][]} Modules */
 
 /**
- * The code as a picture, dark on light whatever the page's colours are; null when the text is too long for one.
+ * Draws the code dark on light, regardless of the page's colours. Returns null if the text is too long.
  *
  * @param {string} text
- * @param {string} label read out in its place
+ * @param {string} label the text for screen readers
  */
 export function qrPicture(text, label) {
     const code = qrCode(text);
@@ -41,7 +41,7 @@ export function qrPicture(text, label) {
 }
 
 /**
- * The modules of a text, row by row; null when it is too long for any code (2,953 bytes).
+ * Returns the modules for a text, row by row, or null if it exceeds the maximum of 2,953 bytes.
  *
  * @param {string} text
  * @returns {Modules | null}
@@ -62,7 +62,7 @@ export function qrCode(text) {
 }
 
 /**
- * Finders in three corners, lines of timing and alignment marks, and for larger codes the version.
+ * Returns the function patterns: three finders, the timing and alignment patterns and, in larger codes, the version.
  *
  * @param {number} version
  * @returns {Modules}
@@ -92,18 +92,18 @@ function fixedPatterns(version) {
             modules[near][far] = modules[far][near] = bitOf(bits, bit);
         }
     }
-    setFormat(modules, 0); // Its places are taken; the mask is not known yet.
+    setFormat(modules, 0); // Reserve the format modules. The mask is not known yet.
     return modules;
 }
 
 /**
- * Squares within each other around a module.
+ * Draws concentric squares around a module.
  *
  * @param {Modules} modules
  * @param {number} x
  * @param {number} y
- * @param {number} reach of the outermost; what is beyond the code is left out
- * @param {(0 | 1)[]} colours from the middle
+ * @param {number} reach the radius of the outermost square, which is clipped to the code
+ * @param {(0 | 1)[]} colours from the centre outwards
  */
 function squares(modules, x, y, reach, colours) {
     for (let down = -reach; down <= reach; down++) {
@@ -116,7 +116,7 @@ function squares(modules, x, y, reach, colours) {
 }
 
 /**
- * Where alignment marks stand, in both directions.
+ * Returns the coordinates of the alignment patterns, which are the same on both axes.
  *
  * @param {number} version
  * @param {number} size
@@ -128,7 +128,7 @@ function alignment(version, size) {
 }
 
 /**
- * Which mask it is, twice, beside the finders.
+ * Writes both copies of the format information, which names the mask, beside the finders.
  *
  * @param {Modules} modules
  * @param {number} mask
@@ -139,7 +139,7 @@ function setFormat(modules, mask) {
     const bits = ((data << 10) | remainder(data << 10, 0x537, 10)) ^ 0x5412;
     for (let bit = 0; bit < 15; bit++) {
         const value = bitOf(bits, bit);
-        // The lines of timing are stepped over.
+        // Skip the timing patterns.
         modules[bit < 6 ? bit : bit < 8 ? bit + 1 : size - 15 + bit][8] = value;
         modules[8][bit < 8 ? size - 1 - bit : bit === 8 ? 7 : 14 - bit] = value;
     }
@@ -147,7 +147,7 @@ function setFormat(modules, mask) {
 }
 
 /**
- * What is left of a number when it is divided by a polynomial over two elements.
+ * Returns the remainder of a polynomial division over GF(2).
  *
  * @param {number} number
  * @param {number} polynomial
@@ -170,7 +170,7 @@ function remainder(number, polynomial, degree) {
 const bitOf = (number, bit) => ((number >> bit) & 1 ? 1 : 0);
 
 /**
- * Modules that no pattern has, in the order of the bits: two columns at a time from the right, up and down in turn.
+ * Returns the data modules in bit order: two columns at a time from the right, alternately upwards and downwards.
  *
  * @param {Modules} modules
  */
@@ -188,7 +188,7 @@ function freePlaces(modules) {
 }
 
 /**
- * The codewords of the data: their kind (bytes), how many, they themselves, and what fills the room.
+ * Returns the data codewords: the mode indicator, the length, the bytes and the padding.
  *
  * @param {Uint8Array} data
  * @param {number} version
@@ -197,7 +197,7 @@ function freePlaces(modules) {
 function padded(data, version, room) {
     const length = version < 10 ? [data.length] : [data.length >> 8, data.length & 255];
     const bytes = [4, ...length, ...data, 0];
-    // The kind takes four bits: all that follows is shifted by half a byte.
+    // The mode indicator has four bits, so everything after it is shifted by half a byte.
     const codewords = bytes.slice(1).map((byte, index) => ((bytes[index] & 15) << 4) | (byte >> 4));
     while (codewords.length < room) {
         codewords.push(0xec, 0x11);
@@ -206,7 +206,7 @@ function padded(data, version, room) {
 }
 
 /**
- * All codewords: each block has its checks, and the blocks are interleaved.
+ * Adds error correction to each block, and returns the interleaved codewords.
  *
  * @param {number[]} data
  * @param {number} total
@@ -231,7 +231,7 @@ function interleaved(blocks) {
 }
 
 /**
- * The coefficients of (x - 1)(x - 2)(x - 4) … behind the first, over the field of 256 elements.
+ * Returns the coefficients of (x - 1)(x - 2)(x - 4) … over GF(256), without the leading one.
  *
  * @param {number} degree
  */
@@ -244,7 +244,7 @@ function generatorOf(degree) {
 }
 
 /**
- * Reed and Solomon's checks of a block: what is left when it is divided by the generator.
+ * Returns a block's Reed-Solomon codewords, which are the remainder of its division by the generator.
  *
  * @param {number[]} block
  * @param {number[]} generator
@@ -259,7 +259,7 @@ function checksOf(block, generator) {
 }
 
 /**
- * In the field of 256 elements.
+ * Multiplies in GF(256).
  *
  * @param {number} a
  * @param {number} b
@@ -273,7 +273,7 @@ function product(a, b) {
 }
 
 /**
- * The code with the mask that makes it easiest to read.
+ * Returns the code with the mask that has the lowest penalty.
  *
  * @param {Modules} modules
  * @param {[number, number][]} places
@@ -293,7 +293,8 @@ function masked(modules, places, codewords) {
 }
 
 /**
- * How much a code looks like patterns, which confuse readers: long runs, squares, finders, more dark than light.
+ * Returns the penalty for features that confuse scanners: long runs, 2×2 blocks, finder-like patterns, and an imbalance
+ * of dark and light.
  *
  * @param {Modules} code
  */

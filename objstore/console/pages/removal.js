@@ -1,4 +1,4 @@
-// What is deleted: objects, large ones with their segments, folders, and containers with all that is in them.
+// Deletion of objects, large objects with their segments, folders, and containers with all their content.
 
 import { RequestError, meaningOf, pause } from "./requests.js";
 
@@ -12,7 +12,7 @@ const AT_ONCE = 8;
 const REPORT = { Accept: "application/json" };
 
 /**
- * Delete some objects of a container. Raises RequestError, as all here do.
+ * Deletes objects from a container. Like every function in this module, it can throw RequestError.
  *
  * @param {Account} account
  * @param {string} container
@@ -23,13 +23,13 @@ export async function removeObjects(account, container, rows) {
     const isAlone = (/** @type {ObjectRow} */ row) => row.slo_etag !== undefined && !keepsSegments;
     for (const row of rows.filter(isAlone)) {
         const query = { "multipart-manifest": "delete" };
-        await refuseErrors(await account.ask("DELETE", `${container}/${row.name}`, { query, headers: REPORT }));
+        await throwBulkErrors(await account.ask("DELETE", `${container}/${row.name}`, { query, headers: REPORT }));
     }
     await removeNames(account, rows.filter((row) => !isAlone(row)).map((row) => `${container}/${row.name}`));
 }
 
 /**
- * Delete objects by one request, and nothing of what they are made of.
+ * Deletes objects in one bulk request, without their segments.
  *
  * @param {Account} account
  * @param {string[]} names CONTAINER/OBJECT
@@ -38,17 +38,17 @@ export async function removeNames(account, names) {
     if (names.length > 0) {
         const headers = { ...REPORT, "Content-Type": "text/plain" };
         const body = names.map(encodeURIComponent).join("\n");
-        await refuseErrors(await account.ask("POST", "", { query: { "bulk-delete": "" }, headers, body }));
+        await throwBulkErrors(await account.ask("POST", "", { query: { "bulk-delete": "" }, headers, body }));
     }
 }
 
 /**
- * Delete all objects whose names begin so.
+ * Deletes all objects whose names start with a prefix.
  *
  * @param {Account} account
  * @param {string} container
  * @param {string} prefix
- * @param {(count: number) => void} progress called with how many are gone
+ * @param {(count: number) => void} progress called with the number of objects deleted so far
  */
 export async function removeBelow(account, container, prefix, progress) {
     let count = 0;
@@ -64,11 +64,11 @@ export async function removeBelow(account, container, prefix, progress) {
 }
 
 /**
- * Delete a container with all that is in it, earlier versions included.
+ * Deletes a container and all its objects, including earlier versions.
  *
  * @param {Account} account
  * @param {string} container
- * @param {(count: number) => void} progress called with how many objects are gone
+ * @param {(count: number) => void} progress called with the number of objects deleted so far
  */
 export async function removeContainer(account, container, progress) {
     await removeBelow(account, container, "", progress);
@@ -78,12 +78,12 @@ export async function removeContainer(account, container, progress) {
             await account.ask("DELETE", container);
             return;
         } catch (error) {
-            // What was deleted in it may still be listed for a moment.
+            // Deleted objects may remain in the listing briefly.
             if (!(error instanceof RequestError) || error.status !== 409) {
                 throw error;
             }
             if (attempt === TRIES) {
-                throw new RequestError("It is not empty yet: somebody writes to it, or a server was away.", 409);
+                throw new RequestError("The container is still not empty. A client may be writing to it, or a server was unavailable.", 409);
             }
         }
         await pause(PAUSE_MS);
@@ -92,7 +92,7 @@ export async function removeContainer(account, container, progress) {
 
 /**
  * @param {Account} account
- * @param {string} container in which nothing is but versions
+ * @param {string} container a container that has only versions left
  */
 async function removeVersions(account, container) {
     /** @type {VersionRow | undefined} */
@@ -127,7 +127,8 @@ async function removeVersion(account, container, row) {
 }
 
 /**
- * Whether segments may still be read by earlier versions; true also where a proxy does not tell pages.
+ * Returns whether earlier versions may still use an object's segments. Also true if the proxy does not expose the
+ * headers to pages.
  *
  * @param {Account} account
  * @param {string} container
@@ -138,9 +139,9 @@ export async function mayKeepVersions(account, container) {
     return headers.get("x-container-object-count") === null || kept.some((value) => value && !/^false$/i.test(value));
 }
 
-/** @param {Response} answer to a bulk request: 200, whatever came of it */
-async function refuseErrors(answer) {
-    const report = await answer.json();
+/** @param {Response} response of a bulk request, whose status is 200 even if it failed */
+async function throwBulkErrors(response) {
+    const report = await response.json();
     const [first] = report.Errors;
     if (first) {
         const status = Number.parseInt(first[1], 10);

@@ -1,10 +1,10 @@
-// Requests to the storage API and to the console's own, and what goes wrong with them in words for people.
+// Requests to the Swift API and to the console's API, with retries and error messages for users.
 
 const PAUSE_MS = 1000;
-const PATIENT_TRIES = 6;
-const PASSING = [0, 408, 499, 503];
+const ATTEMPTS_MAX = 6;
+const TRANSIENT = [0, 408, 499, 503];
 
-/** A request that failed, in words for people. status: 0 when there was no answer. */
+/** A failed request, with a message for the user. `status` is 0 if there was no response. */
 export class RequestError extends Error {
     /**
      * @param {string} message
@@ -17,19 +17,19 @@ export class RequestError extends Error {
 }
 
 /**
- * What act() returns; tried again, more and more seldom for a minute, while the connection or the cluster fails.
+ * Returns the result of act(). Transient failures are retried with exponential backoff for about a minute.
  *
  * @template T
  * @param {() => Promise<T>} act
- * @param {() => boolean} isWanted whether anybody still waits for it
+ * @param {() => boolean} isWanted whether the result is still needed
  */
-export async function patiently(act, isWanted) {
+export async function withRetries(act, isWanted) {
     for (let attempt = 1; ; attempt++) {
         try {
             return await act();
         } catch (error) {
-            const mayPass = error instanceof RequestError && PASSING.includes(error.status);
-            if (!mayPass || attempt === PATIENT_TRIES || !isWanted()) {
+            const isTransient = error instanceof RequestError && TRANSIENT.includes(error.status);
+            if (!isTransient || attempt === ATTEMPTS_MAX || !isWanted()) {
                 throw error;
             }
         }
@@ -44,56 +44,57 @@ export function pause(duration) {
 
 const MEANINGS = /** @type {Record<number, string>} */ ({
     401: "Your session has ended. Log in again.",
-    403: "You may not do that.",
-    404: "It is not there any more.",
-    409: "Something else is there, or it is not empty.",
-    413: "It is too large, or a quota is used up.",
-    429: "Too many requests: wait a moment.",
-    503: "The cluster cannot do that at the moment. Try again.",
-    507: "The cluster has no room for it.",
+    403: "Permission denied.",
+    404: "The item no longer exists.",
+    409: "The item conflicts with an existing one, or is not empty.",
+    413: "The upload is too large, or a quota is exceeded.",
+    429: "Too many requests. Try again in a moment.",
+    503: "The cluster is temporarily unavailable. Try again.",
+    507: "The cluster is out of space.",
 });
 
 /**
- * What a status means to people.
+ * Returns the user's message for an HTTP status.
  *
  * @param {number} status
- * @param {string} [detail] of the server
+ * @param {string} [detail] the server's message
  */
 export function meaningOf(status, detail = "") {
-    return MEANINGS[status] ?? (detail || `The server answered ${status}.`);
+    return MEANINGS[status] ?? (detail || `The server returned status ${status}.`);
 }
 
 /**
- * The answer to a request that went well. Raises RequestError.
+ * Sends a request and returns its successful response. Throws RequestError.
  *
  * @param {string} url
  * @param {RequestInit} [request]
- * @param {Record<number, string>} [meanings] what a status means here
+ * @param {Record<number, string>} [meanings] messages that override the default ones, by status
  */
-export async function answerOf(url, request = {}, meanings = {}) {
-    let answer;
+export async function fetchOk(url, request = {}, meanings = {}) {
+    let response;
     try {
-        answer = await fetch(url, { ...request, credentials: "omit", cache: "no-store" });
+        response = await fetch(url, { ...request, credentials: "omit", cache: "no-store" });
     } catch {
         const { origin } = new URL(url, location.href);
-        const why = origin === location.origin ? "" : ` If it runs, it does not let in pages of ${location.origin}.`;
-        throw new RequestError(`${origin} does not answer.${why}`, 0);
+        const why = origin === location.origin ? "" : ` If it is running, its CORS settings do not allow ${location.origin}.`;
+        throw new RequestError(`${origin} is not responding.${why}`, 0);
     }
-    if (answer.ok) {
-        return answer;
+    if (response.ok) {
+        return response;
     }
-    throw new RequestError(meanings[answer.status] ?? (await explanation(answer)), answer.status);
+    throw new RequestError(meanings[response.status] ?? (await explanation(response)), response.status);
 }
 
 /**
- * What a server says of an error: the console in words for people, the proxy of a bad name in a line.
+ * Returns the message for an error response. The console sends one in JSON, and the proxy sends one line for an invalid
+ * name.
  *
- * @param {Response} answer
+ * @param {Response} response
  */
-async function explanation(answer) {
-    if (answer.headers.get("content-type")?.startsWith("application/json")) {
-        return (await answer.json()).error;
+async function explanation(response) {
+    if (response.headers.get("content-type")?.startsWith("application/json")) {
+        return (await response.json()).error;
     }
-    const isLine = answer.status === 400 || answer.status === 412;
-    return meaningOf(answer.status, isLine ? (await answer.text()).slice(0, 300) : "");
+    const isLine = response.status === 400 || response.status === 412;
+    return meaningOf(response.status, isLine ? (await response.text()).slice(0, 300) : "");
 }

@@ -1,11 +1,11 @@
-// The rings, drawn: which drive has how much, and how well the copies are spread.
+// The rings page, which shows each drive's share of the partitions and the dispersion of the replicas.
 
 import { administrationView } from "./administration.js";
 import { drawing, element, nameOf } from "./dom.js";
 import { countText, durationText, percentText } from "./text.js";
 
 /**
- * What GET /api/v1/rings answers. wanted: replicas of partitions that a drive should have by its weight.
+ * The response to GET /api/v1/rings. `wanted` is the number of partition replicas that a drive's weight entitles it to.
  *
  * @typedef {{node: string, drive: string, zone: number, partitions: number, wanted: number}} Share
  * @typedef {{ring: string, version: number | null, drives: number, replicas: number, balance: number, dispersion: number,
@@ -23,7 +23,7 @@ const RADIUS = 42;
 export function ringsView(administration) {
     const content = element("div", { class: "sheet" }, element("p", { class: "faint" }, "Loading …"));
 
-    async function look() {
+    async function refresh() {
         try {
             const { rings, notes } = await administration.ask("GET", "rings");
             const texts = notes.map((/** @type {string} */ note) => element("p", {}, note));
@@ -33,7 +33,7 @@ export function ringsView(administration) {
         }
     }
 
-    void look();
+    void refresh();
     return administrationView(administration, "Rings", content);
 }
 
@@ -41,12 +41,12 @@ export function ringsView(administration) {
 function ringItem(ring) {
     const { replicas, drives, balance, dispersion, waiting, wait_s: wait, draining, differs, shares } = ring;
     const facts = [
-        ["Copies", String(replicas)],
+        ["Replicas", String(replicas)],
         ["Drives", String(drives)],
-        ["Balance", balance < 0.005 ? "even" : `${percentText(balance)} off at most`],
-        ["Dispersion", dispersion < 0.005 ? "all copies apart" : `${percentText(dispersion)} too close`],
-        ...(waiting ? [["Resting", `${countText(waiting, "partition")}, for ${durationText(wait)}`]] : []),
-        ...(draining ? [["Draining", `${countText(draining, "copy", "copies")} to move`]] : []),
+        ["Balance", balance < 0.005 ? "even" : `up to ${percentText(balance)} off target`],
+        ["Dispersion", dispersion < 0.005 ? "all replicas in separate failure domains" : `${percentText(dispersion)} share a failure domain`],
+        ...(waiting ? [["Waiting to move", `${countText(waiting, "partition")}, for ${durationText(wait)}`]] : []),
+        ...(draining ? [["Draining", `${countText(draining, "replica")} to move`]] : []),
         ...(differs.length > 0 ? [["Differs on", differs.join(", ")]] : []),
     ].flatMap(([name, text]) => [element("dt", {}, name), element("dd", {}, text)]);
     const hues = new Map([...new Set(shares.map((share) => share.node))].map((node, index) => [node, `hue-${index % HUES}`]));
@@ -55,7 +55,7 @@ function ringItem(ring) {
 }
 
 /**
- * An arc for each drive, as long as its part of the ring; the table beside it says the same.
+ * Draws one arc for each drive, in proportion to its share. The table beside it has the same data.
  *
  * @param {Share[]} shares
  * @param {Map<string, string>} hues
@@ -79,7 +79,7 @@ function circle(shares, hues) {
  * @param {Map<string, string>} hues
  */
 function sharesTable(shares, hues) {
-    const head = ["Drive", "Zone", "Has", "Share"].map((text) => element("th", { scope: "col" }, text));
+    const head = ["Drive", "Zone", "Assigned", "Target"].map((text) => element("th", { scope: "col" }, text));
     const cell = (/** @type {string | number} */ text) => element("td", {}, String(text));
     const rows = shares.map(({ node, drive, zone, partitions, wanted }) => {
         const name = element("th", { scope: "row" }, element("span", { class: `swatch ${hues.get(node)}` }), nameOf(`${node}/${drive}`));

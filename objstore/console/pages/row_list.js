@@ -1,10 +1,10 @@
-// A list of any length: its rows come page by page as somebody scrolls, and only those in view are in the document.
+// A virtualized list. Rows are loaded page by page as the user scrolls, and only the visible ones are in the document.
 
 import { announce, element } from "./dom.js";
 import { countText } from "./text.js";
 
-const BEYOND = 8; // Rows kept ready above and below the view: Tab reaches the next one.
-const NEAR_END = 400; // Rows from the last one known at which the next page is asked for.
+const BEYOND = 8; // Rows rendered above and below the viewport, so that Tab can reach the next one.
+const NEAR_END = 400; // The distance from the last loaded row at which the next page is requested.
 
 /** @template T */
 export class RowList {
@@ -13,8 +13,8 @@ export class RowList {
     /** @type {Map<number, HTMLElement>} */
     #shown = new Map();
     #isComplete = false;
-    #isAsking = false;
-    #turn = 0;
+    #isLoading = false;
+    #generation = 0;
     #height = 0;
     /** @type {unknown} */
     #failed = null;
@@ -22,11 +22,11 @@ export class RowList {
     /**
      * @param {object} options
      * @param {string} options.label
-     * @param {string} options.noun "object", of which there are many
-     * @param {string[]} options.columns their headings; "" for one without
-     * @param {(row: T) => HTMLElement[]} options.cells of a row, in the order of the columns
-     * @param {(last: T | undefined) => Promise<T[]>} options.more the rows that follow; none is the end
-     * @param {() => HTMLElement} options.empty shown when there is nothing at all
+     * @param {string} options.noun the singular name of an item, such as "object"
+     * @param {string[]} options.columns the column headings; "" for a column without one
+     * @param {(row: T) => HTMLElement[]} options.cells returns a row's cells in column order
+     * @param {(last: T | undefined) => Promise<T[]>} options.more returns the next page, which is empty at the end
+     * @param {() => HTMLElement} options.empty returns the content for an empty list
      */
     constructor(options) {
         this.options = options;
@@ -40,26 +40,26 @@ export class RowList {
         this.observer.observe(this.node);
     }
 
-    /** How many rows are known by now. */
+    /** The number of rows loaded so far. */
     get length() {
         return this.#rows.length;
     }
 
     /**
-     * Ask anew, for the first page.
+     * Reloads the list from the first page.
      *
-     * @param {{isSame?: boolean}} [what] isSame: the same list, of which as much is asked for as was known
+     * @param {{isSame?: boolean}} [what] with isSame, as many rows are loaded as before
      */
     async load({ isSame = false } = {}) {
         const wanted = isSame ? this.#rows.length : 0;
-        const turn = ++this.#turn;
+        const generation = ++this.#generation;
         if (!isSame) {
             this.node.scrollTop = 0;
             this.notice.replaceChildren(element("p", { class: "faint" }, "Loading …"));
         }
         /** @type {T[]} */
         let rows = [];
-        await this.#asked(turn, async () => {
+        await this.#fetch(generation, async () => {
             let more;
             do {
                 more = await this.options.more(rows.at(-1));
@@ -69,7 +69,7 @@ export class RowList {
         });
     }
 
-    /** Take a row away that is gone. @param {T} row */
+    /** Removes a deleted row. @param {T} row */
     drop(row) {
         this.#rows = this.#rows.filter((each) => each !== row);
         this.#clear();
@@ -83,38 +83,38 @@ export class RowList {
         this.#shown.clear();
     }
 
-    /** Ask for what follows the last row. */
-    async #ask() {
-        if (this.#isAsking || this.#isComplete) {
+    /** Requests the next page. */
+    async #loadNext() {
+        if (this.#isLoading || this.#isComplete) {
             return;
         }
-        await this.#asked(this.#turn, async () => {
+        await this.#fetch(this.#generation, async () => {
             const more = await this.options.more(this.#rows.at(-1));
             return { rows: this.#rows.concat(more), isComplete: more.length === 0 };
         });
     }
 
     /**
-     * @param {number} turn what comes when another has begun is dropped
-     * @param {() => Promise<{rows: T[], isComplete: boolean}>} ask
+     * @param {number} generation the result is discarded if a later load has started
+     * @param {() => Promise<{rows: T[], isComplete: boolean}>} request
      */
-    async #asked(turn, ask) {
-        this.#isAsking = true;
+    async #fetch(generation, request) {
+        this.#isLoading = true;
         this.#failed = null;
         let found = null;
         let failed = null;
         try {
-            found = await ask();
+            found = await request();
         } catch (error) {
             failed = error;
         }
-        if (turn !== this.#turn) {
+        if (generation !== this.#generation) {
             return;
         }
-        this.#isAsking = false;
+        this.#isLoading = false;
         this.#failed = failed;
         if (found) {
-            // Of rows that are the same, what is in the document stays.
+            // If rows were only appended, keep the existing nodes.
             const isLonger = found.rows[0] === this.#rows[0];
             this.#rows = found.rows;
             this.#isComplete = found.isComplete;
@@ -146,7 +146,7 @@ export class RowList {
         const first = Math.max(0, Math.floor(top / this.#height) - BEYOND);
         const last = Math.min(this.#rows.length, Math.ceil((top + this.node.clientHeight) / this.#height) + BEYOND);
         for (const [index, node] of this.#shown) {
-            // Whoever is in a row with the keyboard stays there.
+            // Keep the row that has the keyboard focus.
             if ((index < first || index >= last) && !node.contains(document.activeElement)) {
                 node.remove();
                 this.#shown.delete(index);
@@ -158,11 +158,11 @@ export class RowList {
             }
         }
         if (!this.#failed && last > this.#rows.length - NEAR_END) {
-            void this.#ask();
+            void this.#loadNext();
         }
     }
 
-    /** The height of a row, which the style sheet knows. */
+    /** Measures the row height that the style sheet sets. */
     #measured() {
         const row = element("div", { class: "row" });
         this.body.append(row);
@@ -177,7 +177,7 @@ export class RowList {
         cells.forEach((cell) => cell.setAttribute("role", "cell"));
         const node = element("div", { class: "row", role: "row", "aria-rowindex": index + 2 }, ...cells);
         node.style.top = `${index * this.#height}px`;
-        // In the document as on the screen: Tab goes down.
+        // Keep the document order equal to the visual order, so that Tab moves down.
         const next = [...this.#shown.keys()].filter((each) => each > index);
         this.body.insertBefore(node, next.length > 0 ? (this.#shown.get(Math.min(...next)) ?? null) : null);
         this.#shown.set(index, node);
@@ -186,7 +186,7 @@ export class RowList {
     #note() {
         if (this.#failed) {
             const text = this.#failed instanceof Error ? this.#failed.message : String(this.#failed);
-            const again = element("button", { type: "button", click: () => this.#ask() }, "Try again");
+            const again = element("button", { type: "button", click: () => this.#loadNext() }, "Try again");
             this.notice.replaceChildren(element("p", { class: "wrong", role: "alert" }, text), again);
         } else if (this.#isComplete && this.#rows.length === 0) {
             this.notice.replaceChildren(this.options.empty());

@@ -1,15 +1,15 @@
-// One file on its way to the cluster: whole, or cut into pieces that one manifest joins (a static large object).
-// What has arrived of the same file is not sent again.
+// The upload of one file, either whole or as the segments and manifest of a static large object. Segments that an
+// earlier attempt uploaded are not sent again.
 
 import { containerOfPieces, ownPieces, prefixOfPieces } from "./pieces.js";
 import { removeNames } from "./removal.js";
-import { RequestError, meaningOf, patiently } from "./requests.js";
+import { RequestError, meaningOf, withRetries } from "./requests.js";
 
 const MIB = 1024 * 1024;
 const PIECES_MAX = 1000;
 const NAME_BYTES_MAX = 1024;
 
-/** whole: the largest file that is sent in one piece. An object, so that a test need not send as much. */
+/** `whole` is the largest file that is sent without segments. This is an object so that tests can lower the sizes. */
 export const SIZES = { whole: 1024 * MIB, piece: 256 * MIB };
 
 /** @typedef {{path: string, etag: string, size_bytes: number}} Piece */
@@ -24,7 +24,7 @@ export class Sending {
      * @param {string} container
      * @param {string} name
      * @param {File} file
-     * @param {(sent: number) => void} progress called with the bytes that are out
+     * @param {(sent: number) => void} progress called with the number of bytes sent
      */
     constructor(account, container, name, file, progress) {
         this.account = account;
@@ -34,20 +34,20 @@ export class Sending {
         this.progress = progress;
     }
 
-    /** run() fails soon. */
+    /** Aborts the upload, which makes run() fail. */
     stop() {
         this.#isStopped = true;
         this.#request?.abort();
     }
 
     /**
-     * Send it; false when something of that name is there, and may not be replaced. Raises RequestError.
+     * Uploads the file. Returns false if the object exists and may not be replaced. Throws RequestError.
      *
      * @param {boolean} replaces
      */
     async run(replaces) {
         const path = `${this.container}/${this.name}`;
-        if (!replaces && (await this.#patiently(() => this.account.head(path)))) {
+        if (!replaces && (await this.#withRetries(() => this.account.head(path)))) {
             return false;
         }
         const old = replaces ? await ownPieces(this.account, this.container, this.name) : [];
@@ -61,7 +61,7 @@ export class Sending {
             /** @type {Record<string, string>} */
             const headers = this.file.type ? { "Content-Type": this.file.type } : {};
             const body = JSON.stringify(pieces);
-            await this.#patiently(() => this.account.ask("PUT", path, { query, headers, body }));
+            await this.#withRetries(() => this.account.ask("PUT", path, { query, headers, body }));
         }
         const kept = new Set(pieces.map((piece) => piece.path.slice(1)));
         await removeNames(this.account, old.filter((piece) => !kept.has(piece)));
@@ -75,7 +75,7 @@ export class Sending {
         const container = await containerOfPieces(this.account, this.container);
         const prefix = `${prefixOfPieces(this.name)}${lastModified}-${size}-${each}/`;
         if (new TextEncoder().encode(prefix).length + 8 > NAME_BYTES_MAX) {
-            throw new RequestError("The name is too long for so large a file.", 0);
+            throw new RequestError("The name is too long for a file that must be uploaded in segments.", 0);
         }
         const rows = await this.account.objects(container, { prefix, delimiter: "" });
         const there = new Map(rows.flatMap((row) => ("name" in row ? [[row.name, row]] : [])));
@@ -93,15 +93,15 @@ export class Sending {
     }
 
     /**
-     * Send some bytes, and again when the connection is lost on the way.
+     * Uploads data as one object, and retries if the connection is lost.
      *
      * @param {string} path
      * @param {Blob} data
-     * @param {number} before bytes of the file that are out already
-     * @returns {Promise<string>} their ETag
+     * @param {number} before the number of bytes of the file that were sent earlier
+     * @returns {Promise<string>} the object's ETag
      */
     #put(path, data, before) {
-        return this.#patiently(async () => {
+        return this.#withRetries(async () => {
             const request = await this.#sent(path, data, before);
             const { status } = request;
             if (status >= 200 && status < 300) {
@@ -118,17 +118,17 @@ export class Sending {
      * @template T
      * @param {() => Promise<T>} act
      */
-    #patiently(act) {
-        return patiently(act, () => !this.#isStopped);
+    #withRetries(act) {
+        return withRetries(act, () => !this.#isStopped);
     }
 
     /**
-     * fetch() tells nobody how much of a body is out.
+     * Sends a PUT through XMLHttpRequest, because fetch() does not report upload progress.
      *
      * @param {string} path
      * @param {Blob} data
      * @param {number} before
-     * @returns {Promise<XMLHttpRequest>} when it is over, with status 0 where no answer has come
+     * @returns {Promise<XMLHttpRequest>} the finished request, with status 0 if there was no response
      */
     #sent(path, data, before) {
         const request = new XMLHttpRequest();

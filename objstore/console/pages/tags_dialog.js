@@ -1,4 +1,4 @@
-// The tags of an object or a container: names with values, which S3 clients see as well.
+// The dialog for the tags of an object or container, which S3 clients see as well.
 
 import { quoted } from "./administration.js";
 import { commandNote, openForm } from "./dialogs.js";
@@ -10,11 +10,11 @@ const KEY_MAX = 128;
 const VALUE_MAX = 256;
 
 /**
- * Raises RequestError, when they cannot be read.
+ * Opens the dialog. Throws RequestError if the tags cannot be read.
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
- * @param {string} [name] of an object; "" is the container itself
+ * @param {string} [name] the object's name, or "" for the container itself
  * @param {() => void} [changed]
  */
 export async function openTags(account, container, name = "", changed = () => {}) {
@@ -36,16 +36,16 @@ export async function openTags(account, container, name = "", changed = () => {}
         function remove() {
             row.remove();
             add.focus();
-            told();
+            notifyForm();
         }
 
         list.append(row);
-        told();
+        notifyForm();
         return field;
     }
 
-    /** The form asks again whether there is something to save. */
-    function told() {
+    /** Makes the form check again whether there is anything to save. */
+    function notifyForm() {
         add.disabled = list.children.length >= most;
         list.dispatchEvent(new Event("input", { bubbles: true }));
     }
@@ -56,7 +56,7 @@ export async function openTags(account, container, name = "", changed = () => {}
         return fields.flatMap(([key, value]) => (key ? [[key, value]] : []));
     }
 
-    /** What the command is told. */
+    /** Returns the arguments of the equivalent command. */
     function changes() {
         const wanted = new Map(pairs());
         const gone = Object.keys(before).filter((key) => !wanted.has(key));

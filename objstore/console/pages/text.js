@@ -1,4 +1,4 @@
-// Numbers, sizes and dates as people read them.
+// Formatting of numbers, sizes and dates for display.
 
 const UNITS = ["bytes", "KiB", "MiB", "GiB", "TiB", "PiB"];
 const whole = new Intl.NumberFormat("en");
@@ -9,7 +9,7 @@ const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 /** 12345 → "12,345". @param {number} count */
 export const numberText = (count) => whole.format(count);
 
-/** The time of day. @param {number} seconds since 1970 */
+/** Formats the time of day. @param {number} seconds since 1970 */
 export const timeText = (seconds) => time.format(seconds * 1000);
 
 /**
@@ -33,14 +33,14 @@ export function sizeText(bytes) {
  *
  * @param {number} count
  * @param {string} noun
- * @param {string} [nouns] of many
+ * @param {string} [nouns] the plural
  */
 export function countText(count, noun, nouns = `${noun}s`) {
     return `${whole.format(count)} ${count === 1 ? noun : nouns}`;
 }
 
 /**
- * 12.345 → "12 %"; below ten with one digit more.
+ * 12.345 → "12 %". Values below ten have one decimal.
  *
  * @param {number} percent
  */
@@ -49,7 +49,7 @@ export function percentText(percent) {
 }
 
 /**
- * 150 → "3 minutes": one unit, rounded up.
+ * 150 → "3 minutes". The result has one unit and is rounded up.
  *
  * @param {number} seconds
  */
@@ -62,9 +62,9 @@ export function durationText(seconds) {
 }
 
 /**
- * In the browser's time zone; "" for what is no date.
+ * Formats a date in the browser's time zone. Returns "" for an invalid date.
  *
- * @param {string} listed as listings have it: in UTC, without saying so
+ * @param {string} listed a date from a listing, which is in UTC but has no zone suffix
  */
 export function dateText(listed) {
     const time = new Date(`${listed.slice(0, 23)}Z`);

@@ -1,4 +1,4 @@
-// Files on their way to the cluster: a few at once, with progress, in a panel that stays while one looks elsewhere.
+// The upload queue, which sends a few files at a time and shows progress in a panel that persists across views.
 
 import { quoted } from "./administration.js";
 import { commandText } from "./dialogs.js";
@@ -8,12 +8,13 @@ import { countText, durationText, sizeText } from "./text.js";
 
 const AT_ONCE = 4;
 const PACE_S = 2;
-const PACE_S_MAX = 30; // After a longer silence it begins anew.
-const NAMED = 5; // In the command that does the same.
-const SHOWN = 50; // Of those that wait or failed; the line above them counts all.
+const PACE_S_MAX = 30; // After a longer gap, the measurement of the rate starts again.
+const NAMED = 5; // The most files that the equivalent command names.
+const SHOWN = 50; // The most unfinished uploads that are listed. The summary counts all.
 
 /**
- * state: waiting, sending, there (somebody has to say whether it is replaced), failed, done.
+ * `state` is waiting, sending, there (the object exists, and the user must decide whether to replace it), failed or
+ * done.
  *
  * @typedef {{container: string, name: string, file: File, state: string, sent: number, replaces: boolean, error: string,
  *     sending: Sending | null}} Upload
@@ -25,7 +26,7 @@ export class Uploads {
     /** @type {WeakMap<Upload, HTMLElement>} */
     #lines = new WeakMap();
     #isDrawing = false;
-    /** What was sent by when, and how much a second before that: 0 while nobody can tell. */
+    /** The last measurement: its time, the bytes sent by then, and the rate per second, or 0 if it is unknown. */
     #pace = { at: 0, sent: 0, rate: 0 };
 
     /**
@@ -41,7 +42,7 @@ export class Uploads {
         this.list = element("ul");
         this.command = element("div");
         this.replaceAll = element("button", { type: "button", click: () => this.#replaceAll() });
-        const close = iconButton("close", "Stop what is under way, and close", () => this.stop());
+        const close = iconButton("close", "Cancel uploads and close", () => this.stop());
         this.node = element(
             "section",
             { class: "uploads", "aria-label": "Uploads", hidden: true },
@@ -54,7 +55,7 @@ export class Uploads {
         );
     }
 
-    /** Whether something would be lost with this page. */
+    /** Whether leaving the page would interrupt an upload. */
     get isBusy() {
         return this.#all.some(({ state }) => state === "waiting" || state === "sending");
     }
@@ -75,7 +76,7 @@ export class Uploads {
         this.#next();
     }
 
-    /** End what is under way, and forget it. */
+    /** Cancels all uploads and clears the list. */
     stop() {
         const all = this.#all;
         this.#all = [];
@@ -124,7 +125,7 @@ export class Uploads {
         return failed > 0 ? `${text}, ${failed} failed` : text;
     }
 
-    /** At most once for each picture on the screen. */
+    /** Schedules a redraw, at most once per animation frame. */
     #draw() {
         if (!this.#isDrawing) {
             this.#isDrawing = true;
@@ -148,14 +149,14 @@ export class Uploads {
         this.replaceAll.textContent = `Replace all ${there}`;
         const open = this.#all.filter(({ state }) => state !== "done").slice(0, SHOWN);
         const lines = open.map((upload) => this.#line(upload));
-        // Nodes that are the same stay: somebody may be about to press a button.
+        // Keep unchanged nodes, because the user may be about to press a button.
         if (lines.length !== this.list.children.length || lines.some((line, at) => line !== this.list.children[at])) {
             this.list.replaceChildren(...lines);
         }
     }
 
     /**
-     * How fast it goes, and for how long, by the last seconds.
+     * Returns the rate and the remaining time, estimated from the last few seconds.
      *
      * @param {number} sent
      * @param {number} size
@@ -173,7 +174,7 @@ export class Uploads {
     }
 
     /**
-     * The line of an upload, made anew when its state is another.
+     * Returns the line of an upload, which is recreated when its state changes.
      *
      * @param {Upload} upload
      */
@@ -184,12 +185,12 @@ export class Uploads {
             const isOver = state === "there" || state === "failed";
             const click = () => this.#again([upload], state === "there" || upload.replaces);
             const again = element("button", { type: "button", click }, state === "there" ? "Replace" : "Try again");
-            const said = element("span", { class: state === "failed" ? "wrong" : "faint" });
-            line = element("li", { "data-state": state }, nameOf(name), said, isOver ? again : null);
+            const status = element("span", { class: state === "failed" ? "wrong" : "faint" });
+            line = element("li", { "data-state": state }, nameOf(name), status, isOver ? again : null);
             this.#lines.set(upload, line);
         }
         const percent = file.size > 0 ? Math.floor((100 * Math.min(sent, file.size)) / file.size) : 0;
-        const texts = { waiting: "waits", sending: `${percent} %`, there: "There is one already.", failed: error };
+        const texts = { waiting: "waiting", sending: `${percent} %`, there: "Already exists.", failed: error };
         line.children[1].textContent = texts[/** @type {keyof typeof texts} */ (state)];
         return line;
     }
@@ -211,7 +212,7 @@ export class Uploads {
 }
 
 /**
- * The command that uploads the same. What is in a single folder goes right below its destination.
+ * Returns the equivalent command. The content of a single folder is copied directly under the destination.
  *
  * @param {string} container
  * @param {string} folder
@@ -226,12 +227,12 @@ function commandOf(container, folder, paths) {
 }
 
 /**
- * The files of a drop, those in folders with their paths.
+ * Returns the dropped files, including those inside folders, with their paths.
  *
  * @param {DataTransfer} transfer
  */
 export async function droppedFiles(transfer) {
-    // Taken out at once: the transfer is empty as soon as the event is over.
+    // Read the entries immediately, because the transfer is emptied when the event ends.
     const entries = [...transfer.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null);
     /** @type {{path: string, file: File}[]} */
     const found = [];
@@ -268,7 +269,7 @@ async function collect(entry, found) {
 }
 
 /**
- * The files that somebody has chosen by a button, those of a folder with their paths.
+ * Returns the files from a file or folder picker, with their paths.
  *
  * @param {FileList} files
  */

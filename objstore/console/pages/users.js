@@ -1,5 +1,4 @@
-// Users and their access keys, for who administers the cluster. Keys and secrets are shown when they are made, and never
-// again.
+// The administration page for users and their access keys. A key or secret is shown only once, when it is created.
 
 import { openAccessOf } from "./access_dialog.js";
 import { Account } from "./account.js";
@@ -16,11 +15,11 @@ import { countText, dateText } from "./text.js";
  */
 
 const RIGHTS = /** @type {Record<string, string>} */ ({
-    ".admin": "Owns the account: may do everything in it",
-    ".reseller_reader": "Reads all accounts",
-    ".reseller_admin": "Administers all accounts and the cluster",
+    ".admin": "Account owner, with full access to the account",
+    ".reseller_reader": "Read access to all accounts",
+    ".reseller_admin": "Administrator of all accounts and the cluster",
 });
-const LIFETIMES = { "It is revoked": 0, "30 days": 30 * 86400, "90 days": 90 * 86400, "1 year": 365 * 86400 };
+const LIFETIMES = { "Until revoked": 0, "30 days": 30 * 86400, "90 days": 90 * 86400, "1 year": 365 * 86400 };
 
 /**
  * @param {Administration} administration
@@ -31,12 +30,12 @@ export function usersView(administration) {
     const list = new RowList({
         label: "Users",
         noun: "user",
-        columns: ["User", "Access keys", "Rights", ""],
+        columns: ["User", "Access keys", "Permissions", ""],
         cells,
         more: async (last) => (last ? [] : rows()),
-        empty: () => element("div", { class: "nothing" }, icon("user"), element("p", {}, search.input.value ? "Nobody is called so, and has no such access key." : "No users.")),
+        empty: () => element("div", { class: "nothing" }, icon("user"), element("p", {}, search.input.value ? "No user or access key matches." : "No users.")),
     });
-    const search = searchField("Part of a name, or an access key", () => void list.load());
+    const search = searchField("Search by name or access key", () => void list.load());
     const again = () => void list.load({ isSame: true });
 
     /** @returns {Promise<UserRow[]>} */
@@ -66,11 +65,11 @@ export function usersView(administration) {
         confirmRemoval({
             title: "Delete this user?",
             name: user,
-            explanation: "All access keys end with it. What is in the account stays.",
+            explanation: "All of the user's access keys are revoked. The account's data is kept.",
             holdsSomething: true,
             command: await administration.command("user remove", user),
             async run() {
-                tellMissed(await administration.ask("DELETE", `users/${encodeURIComponent(user)}`));
+                showMissedNodes(await administration.ask("DELETE", `users/${encodeURIComponent(user)}`));
                 again();
             },
         });
@@ -88,7 +87,7 @@ export function usersView(administration) {
             async run() {
                 const made = await administration.ask("POST", "users", { user: name.value, groups: rights.groups() });
                 openSecrets(`Key of ${name.value}`, { User: name.value, Key: made.key });
-                tellMissed(made);
+                showMissedNodes(made);
                 await list.load();
             },
         });
@@ -102,11 +101,11 @@ export function usersView(administration) {
 /** @param {string[]} groups */
 function shortRights(groups) {
     if (groups.includes(".reseller_admin")) {
-        return "The cluster";
+        return "Cluster administrator";
     }
-    const all = groups.includes(".reseller_reader") ? ["reads all"] : [];
-    const text = [...(groups.includes(".admin") ? ["Its account"] : []), ...all].join(", ");
-    return text || "By access lists";
+    const all = groups.includes(".reseller_reader") ? ["reads all accounts"] : [];
+    const text = [...(groups.includes(".admin") ? ["Account owner"] : []), ...all].join(", ");
+    return text || "ACLs only";
 }
 
 /** @param {string[]} groups */
@@ -115,7 +114,7 @@ function groupWords(groups) {
 }
 
 /**
- * Fields for the groups of a user, those with rights in words.
+ * Creates the fields for a user's groups, with a labelled checkbox for each group that grants permissions.
  *
  * @param {string[]} groups
  */
@@ -127,13 +126,13 @@ function rightsFields(groups) {
     const others = groups.filter((group) => !(group in RIGHTS));
     const more = element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", value: others.join(" "), placeholder: "none" });
     return {
-        nodes: [...boxes.map(({ node }) => node), element("label", {}, "Further groups, for access lists", more)],
+        nodes: [...boxes.map(({ node }) => node), element("label", {}, "Other groups, for use in ACLs", more)],
         groups: () => [...boxes.filter(({ box }) => box.checked).map(({ box }) => box.name), ...more.value.split(/\s+/).filter(Boolean)],
     };
 }
 
 /**
- * One user: rights, a new key, access keys.
+ * Opens the dialog for one user's permissions, key and access keys.
  *
  * @param {Administration} administration
  * @param {UserRow} row
@@ -143,13 +142,13 @@ function openUser(administration, { user, groups, keys }, changed) {
     const path = `users/${encodeURIComponent(user)}`;
     const items = element("ul", { class: "versions" }, ...keys.map(keyItem));
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click }, text);
-    const footer = element("footer", {}, button("Change rights", changeRights), button("New key", newKey), button("New access key", newAccessKey), button("Access", access));
-    const heading = element("h3", {}, "Access keys, for S3");
+    const footer = element("footer", {}, button("Change permissions", changeRights), button("New key", newKey), button("New access key", newAccessKey), button("Access", access));
+    const heading = element("h3", {}, "S3 access keys");
     const dialog = openDialog("User", element("p", {}, nameOf(user, "whole")), element("p", {}, rightsText(groups)), heading, items, footer);
 
     /** @param {AccessKey} key */
     function keyItem({ id, name, until, is_valid: isValid }) {
-        const when = until ? `${isValid ? "until" : "ended"} ${dateText(until)}` : "";
+        const when = until ? `${isValid ? "expires" : "expired"} ${dateText(until)}` : "";
         const revoke = element("button", { type: "button", "aria-label": `Revoke ${id}`, click: () => revokeKey(id) }, "Revoke");
         return element("li", {}, element("div", { class: "two-lines" }, element("code", {}, id), element("span", { class: "faint" }, [name, when].filter(Boolean).join(", "))), revoke);
     }
@@ -160,12 +159,12 @@ function openUser(administration, { user, groups, keys }, changed) {
         confirmRemoval({
             title: "Revoke this access key?",
             name: id,
-            explanation: "Whoever uses it is refused within a second. It cannot be brought back.",
+            explanation: "Requests with this key will be refused within a second. This cannot be undone.",
             holdsSomething: false,
             action: "Revoke",
             command: await administration.command("user revoke-key", id),
             async run() {
-                tellMissed(await administration.ask("DELETE", `access-keys/${id}`));
+                showMissedNodes(await administration.ask("DELETE", `access-keys/${id}`));
                 changed();
             },
         });
@@ -181,12 +180,12 @@ function openUser(administration, { user, groups, keys }, changed) {
         const rights = rightsFields(groups);
         const command = commandNote(() => administration.command("user groups", user, ...groupWords(rights.groups())));
         openForm({
-            title: `Rights of ${user}`,
+            title: `Change permissions of ${user}`,
             content: [...rights.nodes, command.node],
             action: "Change",
             isReady: () => (command.update(), true),
             async run() {
-                tellMissed(await administration.ask("PUT", path, { groups: rights.groups() }));
+                showMissedNodes(await administration.ask("PUT", path, { groups: rights.groups() }));
                 changed();
             },
         });
@@ -198,12 +197,12 @@ function openUser(administration, { user, groups, keys }, changed) {
         command.update();
         openForm({
             title: `New key for ${user}`,
-            content: [element("p", {}, "The old key ends at once, with all sessions and the first access key, which were made of it."), command.node],
-            action: "Make a new key",
+            content: [element("p", {}, "The old key stops working immediately, as do all sessions and the first access key, which are derived from it."), command.node],
+            action: "Create new key",
             async run() {
                 const made = await administration.ask("POST", path);
                 openSecrets(`Key of ${user}`, { User: user, Key: made.key });
-                tellMissed(made);
+                showMissedNodes(made);
                 changed();
             },
         });
@@ -218,7 +217,7 @@ function openUser(administration, { user, groups, keys }, changed) {
         const command = commandNote(() => administration.command("user add-key", user, ...words()));
         openForm({
             title: `New access key for ${user}`,
-            content: [element("label", {}, "What it is for", name), element("label", {}, "Good until", lifetime), command.node],
+            content: [element("label", {}, "Description", name), element("label", {}, "Valid for", lifetime), command.node],
             action: "Create",
             isReady: () => (command.update(), true),
             async run() {
@@ -226,7 +225,7 @@ function openUser(administration, { user, groups, keys }, changed) {
                 const expires = seconds ? Math.floor(Date.now() / 1000) + seconds : null;
                 const made = await administration.ask("POST", "access-keys", { user, name: name.value, expires });
                 openSecrets(`Access key of ${user}`, { "Access key": made.id, "Secret key": made.secret });
-                tellMissed(made);
+                showMissedNodes(made);
                 changed();
             },
         });
@@ -237,17 +236,17 @@ function openUser(administration, { user, groups, keys }, changed) {
 function rightsText(groups) {
     const texts = groups.filter((group) => group in RIGHTS).map((group) => RIGHTS[group]);
     const others = groups.filter((group) => !(group in RIGHTS));
-    const lists = others.length > 0 ? `, also as ${others.join(", ")}` : "";
-    return [...texts, `Reads and writes what access lists give${lists}`].join(". ") + ".";
+    const lists = others.length > 0 ? `, including through the groups ${others.join(", ")}` : "";
+    return [...texts, `Has the access that ACLs grant${lists}`].join(". ") + ".";
 }
 
 /**
- * Say which nodes have not heard of a change.
+ * Shows which nodes have not received a change.
  *
- * @param {{notes: string[]}} answer
+ * @param {{notes: string[]}} response
  */
-function tellMissed({ notes }) {
+function showMissedNodes({ notes }) {
     if (notes.length > 0) {
-        openDialog("Not everywhere yet", ...notes.map((note) => element("p", {}, note)));
+        openDialog("Some nodes have not received the change", ...notes.map((note) => element("p", {}, note)));
     }
 }

@@ -1,7 +1,7 @@
-// What somebody sees who is logged in, by the address:
+// The views of a logged-in user, by address:
 //
 //   #/                          the containers
-//   #/in/CONTAINER/FOLDER/…     what is in one, names percent-encoded
+//   #/in/CONTAINER/FOLDER/…     the objects of a container, with names percent-encoded
 //   #/cluster, #/cluster/…      the cluster, for its administrators
 
 import { Account, forgetSession } from "./account.js";
@@ -23,7 +23,7 @@ const main = element("main", { id: "main", tabindex: "-1" });
 
 /**
  * @param {import("./account.js").Session} session
- * @param {(notice: string) => void} left called when somebody has logged out; notice: why they have to log in again
+ * @param {(notice: string) => void} left called after logout; `notice` says why the user has to log in again
  */
 export function showAccount(session, left) {
     /** @type {View | null} */
@@ -66,18 +66,18 @@ export function showAccount(session, left) {
     document.body.replaceChildren(skip, element("header", { class: "top" }, home, cluster, name, logOut), main, uploads.node);
     window.onhashchange = show;
     window.onunhandledrejection = ({ reason }) => {
-        // A button has asked something before it shows anything, in vain.
+        // A button's request failed before it opened a dialog that could show the error.
         if (reason instanceof RequestError && reason.status !== 401) {
-            openDialog("That did not work", element("p", { class: "wrong", role: "alert" }, reason.message));
+            openDialog("The request failed", element("p", { class: "wrong", role: "alert" }, reason.message));
         }
     };
     window.onbeforeunload = (event) => {
-        // Whatever this returned, false as well, would be a question to who leaves.
+        // Return nothing. Any return value, even false, would make the browser ask for confirmation.
         if (uploads.isBusy) {
             event.preventDefault();
         }
     };
-    // Who is refused does not see that there is such a page.
+    // The link to the cluster pages appears only if the user is an administrator.
     administration.cluster().then(mark, () => {});
     show();
 }
@@ -104,6 +104,6 @@ function namesOf(hash) {
     try {
         return hash.replace(/^#\//, "").split("/").map(decodeURIComponent);
     } catch {
-        return []; // Somebody has typed it.
+        return []; // The address was typed by hand and is malformed.
     }
 }
