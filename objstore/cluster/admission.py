@@ -73,7 +73,7 @@ def applicant_of(fields: Fields) -> Applicant:
     weights = {name: drives.number(name, 1, WEIGHT_MAX) for name in drives.names(DRIVES_MAX)}
     unsafe = next((name for name in weights if not is_safe_name(name)), None)
     if unsafe is not None or not weights:
-        raise BadFields(f"drives: expected names of devices, letters, digits and any of _.-~, got {unsafe!r:.80}")
+        raise BadFields(f"drives: expected drive names of letters, digits and any of _.-~, got {unsafe!r:.80}")
     return Applicant(
         id=fields.hexadecimal("id", 8),
         name=members_file.checked_name(fields.text("name", 32)) if fields.text("name", 32) else "",
@@ -112,7 +112,9 @@ class Admission:
         if now_s - since_s > _FAILURE_WINDOW_S:
             count, since_s = 0, now_s
         if count >= _FAILURES_MAX:
-            raise TooManyGuesses(f"too many wrong tokens from {address}: wait {_FAILURE_WINDOW_S / 60:.0f} minutes")
+            raise TooManyGuesses(
+                f"too many invalid join tokens from {address}; wait {_FAILURE_WINDOW_S / 60:.0f} minutes"
+            )
         # Read the secrets first, so that a failure to read them does not use up the token.
         shared = shared_in(self._directory.etc, self._directory.proxy_conf)
         try:
@@ -189,7 +191,7 @@ def _member(applicant: Applicant, members: Members) -> Member:
     known = members.by_id(applicant.id)
     if known is not None and known.fingerprint != applicant.fingerprint:
         raise members_file.MembersError(
-            f"node id {applicant.id} belongs to {known.name}, which has another certificate"
+            f"node id {applicant.id} belongs to {known.name}, which has a different certificate"
         )
     name = known.name if known is not None else applicant.name or members_file.free_name(members)
     node = Member(

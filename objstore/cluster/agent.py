@@ -271,8 +271,8 @@ class Agent:
             unresponsive = self._distribution.silent()
             if unresponsive and not self._rotation.is_under_way:
                 raise NodesMissing(
-                    f"{'; '.join(unresponsive)}: every node must have the new key before the old one goes: start it, "
-                    "or take it out with: objstore node remove DIR NODE --lost"
+                    f"{'; '.join(unresponsive)}; every node must receive the new key before the old one is discarded; "
+                    "start the node, or remove it with: objstore node remove DIR NODE --lost"
                 )
             self._rotation.begin(self._distribution.key_stamps())
             for _step in Phase:
@@ -292,14 +292,14 @@ class Agent:
         key = self._keys.current
         if self._rotation.is_under_way:
             return (
-                f"the new key (generation {key.generation}) is on its way; "
-                f"{', '.join(lagging) or 'a machine that joins'} has not confirmed it yet: the old one is good until "
-                "then, and the holder goes on by itself"
+                f"the new key (generation {key.generation}) is being distributed; "
+                f"{', '.join(lagging) or 'a joining node'} has not confirmed it yet; the old key stays valid until "
+                "then, and the rotation continues automatically"
             )
-        still = f"; {', '.join(lagging)} accepts the old one until the holder reaches it" if lagging else ""
+        still = f"; {', '.join(lagging)} accepts the old key until the coordinator reaches it" if lagging else ""
         return (
-            f"all nodes sign with the new key (generation {key.generation}), and the old one is forgotten, with the "
-            f"join tokens that were given out{still}"
+            f"all nodes sign with the new key (generation {key.generation}); the old key and all unused join tokens "
+            f"are revoked{still}"
         )
 
     def hand_over(self, body: bytes) -> bytes:
@@ -350,7 +350,8 @@ class Agent:
         members = self.membership.members
         if term < members.term or self.membership.is_holder:
             raise OutdatedSender(
-                f"a key of term {term} is refused: in term {members.term}, {members.holding.name} holds the rings"
+                f"a key of term {term} is refused, because {members.holding.name} is the ring coordinator in term "
+                f"{members.term}"
             )
         try:
             self._keys.adopt(parse_key(fields.long_text("key", TEXT_MAX), "key"))
@@ -377,7 +378,7 @@ class Agent:
     def report(self, name: str) -> bytes:
         """Returns one of this node's reports, for an administrator who views the whole cluster."""
         if name not in self._reports:
-            raise NoReport(f"this machine has no report of its {name}")
+            raise NoReport(f"this node has no {name} report")
         try:
             return json.dumps(self._reports[name]()).encode()
         except control.NotRunning as error:
@@ -433,7 +434,7 @@ class Agent:
         """Limits concurrent access to drives, so that a hung drive cannot block all threads of the agent. Raises
         DrivesBusy."""
         if not self._drive_calls.acquire(blocking=False):
-            raise DisksBusy("the drives of this node are being looked at for others: a disk may hang; try again")
+            raise DisksBusy("this node's drives are busy with other inspections, and one may be hung; try again")
         try:
             yield
         finally:
@@ -444,7 +445,7 @@ class Agent:
         """Raises MembersError."""
         me = self.membership.me
         if me is None:
-            raise MembersError("this node is not among the members any more")
+            raise MembersError("this node is no longer a member of the cluster")
         return LocalDrives(self._directory, me.name)
 
     def put_token_key(self, body: bytes) -> bytes:
@@ -472,7 +473,8 @@ class Agent:
         members = self.membership.members
         if term < members.term or self.membership.is_holder:
             raise OutdatedSender(
-                f"rings of term {term} are refused: in term {members.term}, {members.holding.name} holds them"
+                f"rings of term {term} are refused, because {members.holding.name} is the ring coordinator in term "
+                f"{members.term}"
             )
         self._installed.install(rings, is_forced=is_forced)
         return b""
@@ -528,13 +530,13 @@ def own_membership(etc: Path, fs: Fs) -> tuple[Membership, str]:
     members = members_file.read(etc)
     if members is None:
         raise MembersError(
-            f"{etc / members_file.FILE_NAME}: is missing: this is no node of a cluster of several machines"
+            f"{etc / members_file.FILE_NAME} is missing, so this directory is not a node of a multi-node cluster"
         )
     fingerprint = certificate.own_fingerprint(etc)
     me = members.by_fingerprint(fingerprint)
     if me is None:
         raise MembersError(
-            f"{etc / members_file.FILE_NAME}: this node is not (or no more) among the members; to have it join again, "
-            "empty its drives, remove the directory and use: objstore join"
+            f"{etc / members_file.FILE_NAME}: this node is not a member of the cluster; to add it again, empty its "
+            "drives, delete the directory and run: objstore join"
         )
     return Membership(etc, me.id, fs, members), fingerprint

@@ -113,11 +113,11 @@ class AgentApp:
         route = ROUTES.get(route_key)
         if route is None:
             return _error_response(
-                HTTPStatus.NOT_FOUND, "this agent does not know that request: is it of an older release?"
+                HTTPStatus.NOT_FOUND, "this agent does not support the request; it may be running an older release"
             )
         body = _body(request, route.body_max)
         if not is_digest_of(digest, body):
-            raise NotSigned("the body is not the one that was signed")
+            raise NotSigned("the body does not match the signed digest")
         result = self._in_thread(lambda: route.call(self._agent, body))
         return Response(HTTPStatus.OK, {"content-type": route.content_type}, result)
 
@@ -141,13 +141,17 @@ def _error(error: Exception, request: Request) -> Response:
         return _error_response(status or HTTPStatus.BAD_REQUEST, str(error))
     if isinstance(error, OSError):
         _log.error("method=%s path=%r: %s", request.method, request.path, error)
-        return _error_response(HTTPStatus.INSUFFICIENT_STORAGE, f"the agent's own files: {error.strerror or error}")
+        return _error_response(
+            HTTPStatus.INSUFFICIENT_STORAGE, f"the agent cannot access its files: {error.strerror or error}"
+        )
     if isinstance(error, ConfigError):
-        return _error_response(HTTPStatus.SERVICE_UNAVAILABLE, f"this node's configuration: {error.problems[0]}")
+        return _error_response(
+            HTTPStatus.SERVICE_UNAVAILABLE, f"this node's configuration is invalid: {error.problems[0]}"
+        )
     if isinstance(error, DomainError):
         return _error_response(status_of(error) or HTTPStatus.CONFLICT, str(error))
     _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
-    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; the agent's log says more")
+    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; see the agent's log")
 
 
 _STATUS: dict[type[Exception], int] = {

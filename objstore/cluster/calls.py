@@ -203,7 +203,7 @@ class Calls:
     def rotate_key(self, peer: Peer) -> str:
         """Makes the coordinator replace the cluster key, and returns a message that describes the progress."""
         body = self.body_of(peer, "POST", "/v1/rotate", timeout_s=PLAN_S)
-        return Fields.parse(body, "answer").text("text", 4096)
+        return Fields.parse(body, "response").text("text", 4096)
 
     def change_user(self, peer: Peer, line: UserLine) -> None:
         """Adds, changes or removes a user of a node's proxy."""
@@ -232,7 +232,7 @@ class Calls:
     def take_over(self, peer: Peer, *, is_lost: bool) -> str:
         """Makes a node the coordinator, and returns a message that describes what the node did."""
         body = json.dumps({"is_lost": is_lost}).encode()
-        return Fields.parse(self.body_of(peer, "POST", "/v1/holder", body, timeout_s=PLAN_S), "answer").text("text")
+        return Fields.parse(self.body_of(peer, "POST", "/v1/holder", body, timeout_s=PLAN_S), "response").text("text")
 
 
 def peer_of(member: Member) -> Peer:
@@ -244,6 +244,6 @@ def refusing(peer: Peer, answer: Answer) -> Exception:
     if answer.status == HTTPStatus.CONFLICT:
         return refused(answer.body)
     try:
-        return Refusing(peer, answer.status, Fields.parse(answer.body, "answer").text("error", 4096))
+        return Refusing(peer, answer.status, Fields.parse(answer.body, "response").text("error", 4096))
     except BadFields:
         return Refusing(peer, answer.status, f"status {answer.status} without a reason")

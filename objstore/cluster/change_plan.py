@@ -145,7 +145,7 @@ def plan_from_json(value: object) -> ChangePlan:
     try:
         return _plan(value)
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise InvalidPlan(f"no plan of a change: {type(error).__name__} {error!s:.80}") from None
+        raise InvalidPlan(f"invalid change plan: {type(error).__name__} {error!s:.80}") from None
 
 
 def _plan(value: Any) -> ChangePlan:
@@ -175,11 +175,11 @@ def _drive(value: Any) -> DriveMoves:
 
 def _count(value: object) -> int:
     if type(value) is not int or value < 0:
-        raise ValueError(f"{value!r:.40} is no count")
+        raise ValueError(f"{value!r:.40} is not a count")
     return value
 
 
 def _text(value: object) -> str:
     if not isinstance(value, str) or not value.isprintable():
-        raise ValueError(f"{value!r:.40} is no line of text")
+        raise ValueError(f"{value!r:.40} is not a line of text")
     return value

@@ -220,7 +220,7 @@ class _Object:
     def text(self, name: str) -> str:
         value = self._value.get(name)
         if not isinstance(value, str) or not 0 < len(value) <= _TEXT_MAX or not value.isprintable():
-            raise InvalidChange(f"{name} is {_shown(value)}: expected a text of 1 to {_TEXT_MAX} characters")
+            raise InvalidChange(f"{name} is {_shown(value)}: expected a string of 1 to {_TEXT_MAX} characters")
         return value
 
     def integer(self, name: str, least: int, most: int) -> int:
@@ -238,7 +238,7 @@ class _Object:
     def list_of(self, name: str, most: int) -> list[Any]:
         value = self._value.get(name)
         if not isinstance(value, list) or not 0 < len(value) <= most:
-            raise InvalidChange(f"{name} is {_shown(value)}: expected a list of 1 to {most}")
+            raise InvalidChange(f"{name} is {_shown(value)}: expected a list of 1 to {most} items")
         return value
 
 

@@ -70,20 +70,19 @@ def exchange(
             with client_context().wrap_socket(plain) as secure:
                 if not is_pinned(secure.getpeercert(binary_form=True), peer.fingerprint):
                     raise WrongCertificate(
-                        f"{peer}: shows another certificate than expected: it is not the node that was meant; nothing "
-                        "was sent"
+                        f"{peer}: presented an unexpected certificate, so it is not the intended node; nothing was sent"
                     )
                 head = [("Host", str(peer)), ("Connection", "close"), ("Content-Length", str(len(body)))]
                 _send(secure, head_bytes(f"{method} {target} HTTP/1.1", [*head, *headers.items()]) + body, deadline)
                 return answer_on(secure, peer, deadline, answer_max)
     except TimeoutError:
-        raise ChannelError(f"{peer}: no answer within {timeout_s:g} s") from None
+        raise ChannelError(f"{peer}: no response within {timeout_s:g} s") from None
     except ssl.SSLError as error:
-        raise ChannelError(f"{peer}: is no agent of a cluster ({error.reason or error})") from None
+        raise ChannelError(f"{peer}: is not a cluster agent ({error.reason or error})") from None
     except OSError as error:
         raise ChannelError(f"{peer}: {error.strerror or error}") from None
     except HeadError as error:
-        raise ChannelError(f"{peer}: answers no HTTP ({error.reason})") from None
+        raise ChannelError(f"{peer}: the response is not valid HTTP ({error.reason})") from None
 
 
 def _send(secure: ssl.SSLSocket, data: bytes, deadline: float) -> None:
@@ -112,9 +111,9 @@ def answer_on(sock: socket.socket, peer: object, deadline: float, most: int) -> 
         found = scanner.feed(_received(sock, peer, deadline))
     head = parse_response(found[0], "GET")
     if head.length is None:
-        raise ChannelError(f"{peer}: answers without a length")
+        raise ChannelError(f"{peer}: the response has no Content-Length")
     if head.length > most:
-        raise ChannelError(f"{peer}: answers more than {most} bytes")
+        raise ChannelError(f"{peer}: the response exceeds {most} bytes")
     pieces, size = [found[1]], len(found[1])
     while size < head.length:
         pieces.append(_received(sock, peer, deadline))
@@ -127,7 +126,7 @@ def _received(sock: socket.socket, peer: object, deadline: float) -> bytes:
     sock.settimeout(_remaining_s(deadline))
     data = sock.recv(_CHUNK_BYTES)
     if not data:
-        raise ChannelError(f"{peer}: closed before its answer was whole")
+        raise ChannelError(f"{peer}: the connection closed before the response was complete")
     return data
 
 

@@ -57,14 +57,14 @@ class HolderClient:
             raise
         except ChannelError as error:
             raise ChannelError(
-                f"{error}: there {self.members.holding.name} holds the ring builders: start it, or, when it is gone "
-                "for good, on the node that is to follow: objstore node holder DIR --lost"
+                f"{error}; that is the ring coordinator, {self.members.holding.name}; start it, or if it is "
+                "permanently lost, run this on the node that should replace it: objstore node holder DIR --lost"
             ) from None
 
     def version(self) -> int:
         with self._at_coordinator() as coordinator:
             body = self._calls.body_of(coordinator, "GET", "/v1/version", timeout_s=PLAN_S)
-        return Fields.parse(body, "answer").number("version")
+        return Fields.parse(body, "response").number("version")
 
     def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
         body = asked(change, usage)

@@ -148,7 +148,7 @@ class KeyRing:
                 return False
             if not set(new.accepted) & set(self._current.accepted):
                 raise KeyRefused(
-                    f"a key of generation {new.generation} is refused: it has nothing in common with the one here, of "
+                    f"a key of generation {new.generation} is refused, because it does not continue the local key of "
                     f"generation {self._current.generation}; copy {self._path} from another node"
                 )
             self._fs.replace_file(str(self._path), f"{new.text()}\n".encode(), _MODE)

@@ -26,7 +26,7 @@ _NAMED_AT_MOST = 5
 _POLICY_SECTION = "proxy-server:policy:"
 _MEANINGS = {
     STRONG: "strong: every read sees every acknowledged write",
-    AVAILABLE: "available: a read may miss a write that was acknowledged shortly before",
+    AVAILABLE: "available: a read may miss a recently acknowledged write",
 }
 
 
@@ -59,9 +59,9 @@ def sentences(
     if unaware:
         more = f" and {len(unaware) - _NAMED_AT_MOST} more" if len(unaware) > _NAMED_AT_MOST else ""
         named = ", ".join(map(shown, unaware[:_NAMED_AT_MOST]))
-        found.append(f"not promised yet where servers of Swift or of an earlier release have copies: {named}{more}")
+        found.append(f"not guaranteed yet for replicas on servers of Swift or of an earlier release: {named}{more}")
     if any(reason.what in ("ring", "votes") for reason in reasons):
-        found.append("after rings were copied by hand, not promised until all nodes have them and have caught up")
+        found.append("after rings are copied by hand, not guaranteed until all nodes have them and are in sync")
     return found
 
 

@@ -45,11 +45,11 @@ def is_concerned(ring: str, builder: RingBuilder, change: Change) -> bool:
 def unknown(change: Change, builders: Mapping[str, RingBuilder]) -> str:
     """Returns the refusal for a change that affects no ring. `builders` is keyed by ring name."""
     if isinstance(change, AddDrives | Continue):
-        return "there are no builders here: this node does not hold the rings"
+        return "there are no ring builders here, because this node is not the ring coordinator"
     node = change.node
     names = {device.device for ring, builder in builders.items() for device in devices_of(ring, builder, node)}
     if not names:
-        return f"{node.name} ({node.ip}) has no drive in the rings: see objstore ring status"
+        return f"{node.name} ({node.ip}) has no drive in the rings; see objstore ring status"
     assert not isinstance(change, DrainNode | RemoveNode)
     return f"{node.name}/{change.drive} is not in the rings; {node.name} has {', '.join(sorted(names))}"
 
@@ -97,10 +97,12 @@ def make(builder: RingBuilder, ring: str, change: Change, now_s: int) -> list[st
     if drives >= builder.replicas > drives_left:
         raise ChangeRefused(
             f"{ring} ring: {builder.replicas:g} replicas need {math.ceil(builder.replicas)} drives, and {drives_left} "
-            "would be left: add a drive first, or lower the replicas"
+            "would be left; add a drive first, or lower the replica count"
         )
     if hosts >= builder.replicas > hosts_left:
-        notes.append(f"{ring} ring: only {hosts_left} nodes will be left, so replicas of a partition share a node")
+        notes.append(
+            f"{ring} ring: only {hosts_left} nodes will be left, so some replicas of a partition will share a node"
+        )
     return notes
 
 
@@ -110,7 +112,9 @@ def _add(builder: RingBuilder, ring: str, change: AddDrives) -> list[str]:
     before = [device.weight for device in builder.live_devices() if device.weight > 0]
     for drive in change.drives:
         if drive.name in known:
-            raise ChangeRefused(f"{node.name}/{drive.name} is in the rings already, or named twice: name another drive")
+            raise ChangeRefused(
+                f"{node.name}/{drive.name} is already in the rings or was given twice; choose another drive"
+            )
         known.add(drive.name)
         port = node.port(kind_of(ring))
         builder.add_device(NewDevice(change.zone, node.ip, port, drive.name, drive.weight, region=change.region))
@@ -121,7 +125,7 @@ def _beside(weights: list[float]) -> str:
     if not weights:
         return ""
     least, most = min(weights), max(weights)
-    return f"; drives there have {least:g}" + (f" to {most:g}" if most > least else "")
+    return f"; existing drives have {least:g}" + (f" to {most:g}" if most > least else "")
 
 
 def _drain(builder: RingBuilder, found: Iterable[Device]) -> list[str]:
@@ -129,32 +133,32 @@ def _drain(builder: RingBuilder, found: Iterable[Device]) -> list[str]:
     for device in found:
         if device.weight > 0:
             builder.change_device(device.id, weight=0.0)
-    return [f"{name} is drained already; what is still on it goes on moving" for name in drained]
+    return [f"{name} is already drained; its remaining data continues to move" for name in drained]
 
 
 def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[Device], now_s: int) -> list[str]:
     name = change.node.name
     if change.drive == change.by:
         raise ChangeRefused(
-            f"{name}/{change.drive}: a new disk under the same name needs no change of the rings: mount it there, and "
-            "the replicators fill it"
+            f"{name}/{change.drive}: a new drive under the same name needs no ring change; mount it there, and the "
+            "replicators will fill it"
         )
     if any(device.device == change.by for device in devices_of(ring, builder, change.node)):
-        raise ChangeRefused(f"{name}/{change.by} is in the rings already: drain {change.drive} instead")
+        raise ChangeRefused(f"{name}/{change.by} is already in the rings; drain {change.drive} instead")
     _refuse_last_copies(builder, ring, found, f"drain {change.drive} instead: objstore drive drain")
     waiting = 0 if change.is_lost else builder.waiting_count(now_s, {device.id for device in found})
     if waiting:
         raise ChangeRefused(
-            f"{ring} ring: {waiting} of its partitions have another replica on its way: wait "
-            f"{math.ceil(builder.seconds_until_moves(now_s) / 60)} min, or say --lost when it is dead"
+            f"{ring} ring: {waiting} of the drive's partitions have another replica that is still moving; wait "
+            f"{math.ceil(builder.seconds_until_moves(now_s) / 60)} min, or use --lost if the drive is dead"
         )
     for device in found:
         builder.replace_device(device.id, change.by, now_s=now_s)
     if change.is_lost:
         return []
     return [
-        f"{name}/{change.drive} leaves its quorums at once, so its partitions have one replica fewer until {change.by} "
-        f"is filled; to keep all of them, add {change.by} and drain {change.drive} instead"
+        f"{name}/{change.drive} leaves its quorums immediately, so its partitions have one replica fewer until "
+        f"{change.by} is filled; to keep all replicas, add {change.by} and drain {change.drive} instead"
     ]
 
 
@@ -164,10 +168,12 @@ def _remove(
     notes = []
     if change.is_lost:
         tool = f"objstore-ring-builder {ring}.builder remove"
-        _refuse_last_copies(builder, ring, found, f"what they held is lost if you give it up; only by hand: {tool}")
+        _refuse_last_copies(
+            builder, ring, found, f"removing them loses that data, and is only possible by hand: {tool}"
+        )
         waiting = builder.waiting_count(now_s, {device.id for device in found})
         if waiting:
-            notes.append(f"{ring} ring: {waiting} of its partitions have another replica on its way already")
+            notes.append(f"{ring} ring: {waiting} of the affected partitions have another replica that is still moving")
     else:
         what = f"{change.node.name}/{change.drive}" if isinstance(change, RemoveDrive) else change.node.name
         _refuse_not_empty(builder, ring, change, found, what)
@@ -184,17 +190,17 @@ def _refuse_not_empty(
     drain = f"objstore {'drive' if isinstance(change, RemoveDrive) else 'node'} drain"
     if held:
         raise ChangeRefused(
-            f"{what} still holds {held} partitions of the {ring} ring: drain it first ({drain}), or say --lost when it "
+            f"{what} still holds {held} partitions of the {ring} ring; drain it first ({drain}), or use --lost if it "
             "is dead"
         )
     if change.left is None:
         raise ChangeRefused(
-            f"nobody has looked whether {what} is empty: run this on its node, or say --lost when it is dead"
+            f"cannot verify that {what} is empty; run this command on its node, or use --lost if it is dead"
         )
     if change.left:
         raise ChangeRefused(
-            f"{what} still has {change.left} partitions on disk that replicators have not moved yet: wait until it is "
-            "empty, or say --lost when it is dead"
+            f"{what} still has {change.left} partitions on disk that the replicators have not moved yet; wait until "
+            "it is empty, or use --lost if it is dead"
         )
 
 
@@ -207,7 +213,7 @@ def _refuse_last_copies(builder: RingBuilder, ring: str, found: Iterable[Device]
         for partition in range(builder.partition_count if rows else 0)
     )
     if last:
-        raise ChangeRefused(f"{ring} ring: {last} partitions have their only copies there: {instead}")
+        raise ChangeRefused(f"{ring} ring: {last} partitions have no replicas on any other drive; {instead}")
 
 
 def _domains(builder: RingBuilder) -> tuple[int, int]:

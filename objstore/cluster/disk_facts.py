@@ -20,15 +20,15 @@ PENDING_COUNTED = 20_000
 def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
     """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
     if not path.is_dir():
-        return DiskFact(node, path.name, f"gone: there is no {os.path.normpath(path)}")
+        return DiskFact(node, path.name, f"missing: {os.path.normpath(path)} does not exist")
     if mount_check and not os.path.ismount(path):
-        return DiskFact(node, path.name, f"nothing is mounted at {os.path.normpath(path)}")
+        return DiskFact(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
     try:
         status = os.statvfs(path)
         pending, is_bound_reached, oldest_s = pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
     except OSError as error:
-        return DiskFact(node, path.name, f"cannot be read ({error.strerror})")
+        return DiskFact(node, path.name, f"unreadable: {error.strerror}")
     return DiskFact(
         node,
         path.name,

@@ -131,7 +131,7 @@ class Distribution:
             self._at_once(visits, 3 * self._calls.round_s + PUSH_S)
             self._replies = {node.id: self._replies.get(node.id, _NodeReply()) for node in others}
             for node in others:
-                reply = replies.get(node.id) or _NodeReply(problem=f"{node.name} does not answer in time")
+                reply = replies.get(node.id) or _NodeReply(problem=f"{node.name} did not respond in time")
                 before = self._replies[node.id]
                 if reply.problem and reply.problem != before.problem:
                     _log.warning("node=%s problem=%s", node.name, reply.problem)

@@ -55,8 +55,8 @@ def found(paths: Sequence[Path], fs: Fs) -> Drives:
     roots = sorted({str(path.parent.resolve()) for path in absolute})
     if len(roots) > 1:
         raise DriveError(
-            f"drives lie in {', '.join(roots)}: expected all drives of a node in one directory, as /srv/node/d1 and "
-            "/srv/node/d2; mount them there"
+            f"the drives are in different directories ({', '.join(roots)}); mount all drives of a node under one "
+            "directory, such as /srv/node/d1 and /srv/node/d2"
         )
     root = Path(roots[0])
     # The path becomes a setting in ini files, where a percent sign begins a reference.
@@ -64,13 +64,13 @@ def found(paths: Sequence[Path], fs: Fs) -> Drives:
         raise DriveError(f"{roots[0]!r}: expected a path without % and control characters")
     names = tuple(path.name for path in absolute)
     if len(set(names)) != len(names):
-        raise DriveError("a drive is named twice")
+        raise DriveError("a drive was given twice")
     for path in absolute:
         _check(root / path.name, fs)
     mounted = [os.path.ismount(root / name) for name in names]
     if any(mounted) and not all(mounted):
         bare = root / names[mounted.index(False)]
-        raise DriveError(f"{bare}: nothing is mounted there, while other drives named are mount points; mount it first")
+        raise DriveError(f"{bare}: nothing is mounted there, although other drives are mount points; mount it first")
     return Drives(root, names, all(mounted))
 
 
@@ -81,13 +81,13 @@ def check_data(drives: Drives, secrets: HashSecrets) -> None:
         if foreign is not None:
             raise DriveError(
                 f"{path}: holds data of another cluster ({foreign.relative_to(path)} was written with other hash "
-                "secrets); empty it, or name another drive"
+                "secrets); empty it, or choose another drive"
             )
         label = foreign_label(read_labels(path), cluster_id(secrets))
         if label is not None:
             raise DriveError(
                 f"{path}: is the drive {label.place} of another cluster ({label.cluster}); empty it, including its "
-                f"folder {LABELS}, or name another drive"
+                f"folder {LABELS}, or choose another drive"
             )
 
 
@@ -103,9 +103,13 @@ def check_unused(path: Path, is_in_use: Callable[[Label], bool]) -> None:
 
 def _check(path: Path, fs: Fs) -> None:
     if not is_safe_name(path.name):
-        raise DriveError(f"{path}: its last part is the device's name: expected letters, digits and any of _.-~")
+        raise DriveError(
+            f"{path}: the directory name is the drive's name, and may contain only letters, digits and any of _.-~"
+        )
     if path.is_symlink():
-        raise DriveError(f"{path}: is a link, which rsync does not follow; name {path.resolve()} instead, or mount it")
+        raise DriveError(
+            f"{path}: is a symbolic link, which rsync does not follow; use {path.resolve()} instead, or mount it"
+        )
     try:
         check_directory(path, fs)
     except InitError as error:

@@ -68,8 +68,8 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, node: FirstNode, fs:
     members.checked_zone(node.zone)
     if not is_free((node.ip, node.agent_port)):
         raise InitError(
-            f"{shown((node.ip, node.agent_port))}: somebody else listens there, or it is no address of this machine; "
-            "give another with --ip or --agent-port"
+            f"{shown((node.ip, node.agent_port))}: the address is in use or does not belong to this machine; choose "
+            "another with --ip or --agent-port"
         )
     check_plan(plan)
     draft = directory.root / ".init"

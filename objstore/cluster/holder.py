@@ -45,7 +45,7 @@ class VersionConflict(DomainError):
     """The rings have changed since the plan was computed."""
 
     def __init__(self, expected: int, found: int) -> None:
-        super().__init__(f"the rings are at version {found}, the plan was made for {expected}: plan again")
+        super().__init__(f"the rings are at version {found}, but the plan was made for version {expected}; plan again")
         self.expected = expected
         self.found = found
 
@@ -254,7 +254,7 @@ class Holder:
 
     def _foreign(self, manifest: Manifest) -> list[str]:
         return [
-            f"{self._store.ring_path(name)} was not made from a builder here: put its builder beside it, or take the "
+            f"{self._store.ring_path(name)} was not made from a builder here; put its builder beside it, or adopt the "
             f"ring as it is with: objstore ring rebuild {self._store.etc.parent}"
             for name in self._store.foreign_names(manifest)
         ]

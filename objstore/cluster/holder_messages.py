@@ -83,7 +83,7 @@ def refused(body: bytes) -> Exception:
     """Decodes the output of encode_refusal() into a VersionConflict, ChangeRefused, ForeignRing or
     CoordinatorRefused."""
     try:
-        fields = Fields.parse(body, "answer")
+        fields = Fields.parse(body, "response")
         if "expected" in fields:
             return VersionConflict(fields.number("expected"), fields.number("found"))
         reasons = fields.plain().get("reasons")
@@ -92,7 +92,7 @@ def refused(body: bytes) -> Exception:
             return ForeignRing(texts) if fields.text("kind") == ForeignRing.__name__ else ChangeRefused(*texts)
         return HolderRefused(fields.text("error", 4096))
     except BadFields:
-        return HolderRefused("the holder refused, and its reason cannot be read")
+        return HolderRefused("the ring coordinator refused the request, and its response could not be parsed")
 
 
 def _room(entry: object) -> tuple[tuple[str, int, str], int]:

@@ -16,15 +16,15 @@ from objstore.config.filters import default_pipeline, filters_of
 _WIDTH = 96
 
 _POINTER = """\
-# Every setting there is, and what it means: etc/{kind}.conf-sample in the checkout.
-# After an edit: objstore config check DIR
+# All settings are described in etc/{kind}.conf-sample in the source tree.
+# After editing this file, run: objstore config check DIR
 """
 
 _SWIFT_CONF = """\
-# What all servers of this cluster share. Read as latin-1.
+# Settings that all servers of this cluster share. This file is read as Latin-1.
 {pointer}
 [swift-hash]
-# Never change these: they decide where everything is, and with others nothing is found again.
+# Never change these secrets. They determine where all data is stored, so existing data could no longer be found.
 swift_hash_path_prefix = {prefix}
 swift_hash_path_suffix = {suffix}
 """
@@ -42,7 +42,7 @@ bind_ip = {ip}
 bind_port = {port}
 workers = {workers}
 swift_dir = %(here)s
-# For https, PEM files:
+# To serve HTTPS, set these to PEM files:
 # cert_file =
 # key_file =
 
@@ -55,8 +55,8 @@ account_autocreate = yes
 
 [filter:tempauth]
 use = egg:objstore#tempauth
-# Tokens are made with the first of fernet_keys and accepted from any: to rotate, put a new one in front, later drop the
-# last. user_<account>_<user> = <key> [group ...]   also edited by: objstore user add|list|passwd|remove DIR
+# The first of fernet_keys issues tokens, and all are accepted. To rotate, add a key in front and later drop the last.
+# Users have the form user_<account>_<user> = <key> [group ...]. See also: objstore user add|list|passwd|remove DIR
 {tempauth}
 """
 
@@ -69,7 +69,7 @@ workers = 1
 swift_dir = %(here)s/..
 devices = {devices}
 mount_check = {mount_check}
-# Who may connect: addresses in the rings, this machine's own, and admit_hosts (proxies on machines of their own).
+# Allow connections only from addresses in the rings, this machine's own, and admit_hosts (for separate proxy nodes).
 admit = rings
 recon_cache_path = %(here)s/../../cache/{node}
 
@@ -81,7 +81,7 @@ use = egg:objstore#{kind}
 """
 
 _CONSOLE_CONF = """\
-# The browser console: objstore up starts it, and prints its address. Without this file the next start makes a new one.
+# The browser console. objstore up starts it and prints its address, and recreates this file if it is missing.
 {pointer}
 [DEFAULT]
 bind_ip = {ip}

@@ -105,15 +105,15 @@ def check_directory(root: Path, fs: Fs) -> None:
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         fd, path = fs.open_temporary(str(root), prefix=".check.")
     except OSError as error:
-        raise InitError(f"{root}: not a directory that can be written ({error.strerror})") from None
+        raise InitError(f"{root}: is not a writable directory ({error.strerror})") from None
     try:
         fs.set_attributes(fd, {"objstore.check": b"1"})
     except OSError as error:
         if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM, errno.EINVAL):
             raise
         raise InitError(
-            f"{root}: this file system keeps no extended attributes of users; use one that does (ext4, xfs, "
-            "or tmpfs from Linux 6.6)"
+            f"{root}: this file system does not support user extended attributes; use one that does (ext4, xfs, or "
+            "tmpfs from Linux 6.6)"
         ) from None
     finally:
         os.close(fd)
@@ -130,9 +130,7 @@ def check_plan(plan: InitPlan) -> None:
     if not 0 < plan.part_power <= 24:
         raise InitError(f"--part-power {plan.part_power}: expected 1 to 24")
     if plan.port and not is_free((plan.ip, plan.port)):
-        raise InitError(
-            f"--port {plan.port}: somebody else listens on {shown((plan.ip, plan.port))}, or it is no local address"
-        )
+        raise InitError(f"--port {plan.port}: {shown((plan.ip, plan.port))} is in use or is not a local address")
 
 
 def _nodes(plan: InitPlan) -> Iterator[NewNode]:
@@ -142,7 +140,7 @@ def _nodes(plan: InitPlan) -> Iterator[NewNode]:
         while not all(is_free((STORAGE_IP, port + offset)) for offset in range(len(STORAGE_KINDS))):
             port += _PORT_STEP
             if port > _PORT_LAST:
-                raise InitError(f"no free ports for {plan.nodes} nodes on {STORAGE_IP} from {plan.base_port} on")
+                raise InitError(f"no free ports for {plan.nodes} nodes on {STORAGE_IP}, starting at {plan.base_port}")
         yield NewNode(f"n{number}", number, STORAGE_IP, port, (DEVICE,))
         port += _PORT_STEP
 
@@ -187,7 +185,7 @@ def _rsync_port(plan: InitPlan, nodes: list[NewNode]) -> int:
     while not is_free((STORAGE_IP, port)):
         port += _PORT_STEP
         if port > _PORT_LAST:
-            raise InitError(f"no free port for rsync on {STORAGE_IP} from {plan.base_port} on")
+            raise InitError(f"no free port for rsync on {STORAGE_IP}, starting at {plan.base_port}")
     return port
 
 

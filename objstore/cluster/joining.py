@@ -105,9 +105,9 @@ def join(
     state = resumed(draft)
     if state is None:
         state = _begin(draft, plan, token, fs)
-        say("the cluster's secrets have arrived")
+        say("received the cluster's secrets")
     else:
-        say("going on with the join that broke off before; its token is not needed again")
+        say("resuming the interrupted join; no token is needed")
     write = _JoinSteps(directory, draft, plan, state, fs)
     try:
         node, members = write.admitted()
@@ -115,10 +115,10 @@ def join(
         if token is None or token.id == state.token_id:
             raise
         state = _renew(draft, plan, token, state, fs)
-        say("the cluster's key was replaced since that join began; its secrets have arrived anew")
+        say("the cluster key was replaced after the join began; received the secrets again")
         write = _JoinSteps(directory, draft, plan, state, fs)
         node, members = write.admitted()
-    say(f"this is node {node.name} of zone {node.zone} now; its drives weigh {_shown(write.weights)}")
+    say(f"joined as node {node.name} in zone {node.zone}, with drive weights {_shown(write.weights)}")
     write.files(node, members)
     return node
 
@@ -129,7 +129,7 @@ def _shown(weights: dict[str, int]) -> str:
 
 def _begin(draft: Path, plan: JoinPlan, token: Token | None, fs: Fs) -> Begun:
     if token is None:
-        raise JoinError("--token is missing: get one on a node of the cluster with: objstore node token DIR")
+        raise JoinError("--token is missing; create one on a node of the cluster with: objstore node token DIR")
     peer = Peer(plan.host, plan.port, token.fingerprint)
     ip = plan.ip or _address_towards(peer)
     _require_local(ip, plan)
@@ -161,14 +161,14 @@ def _require_local(ip: str, plan: JoinPlan) -> None:
     """Raises JoinError."""
     if not is_free((ip, plan.agent_port)):
         raise JoinError(
-            f"{shown((ip, plan.agent_port))}: somebody else listens there, or it is no address of this machine; give "
+            f"{shown((ip, plan.agent_port))}: the address is in use or does not belong to this machine; choose "
             "another with --ip or --agent-port"
         )
     if plan.proxy_port:
         address = (plan.proxy_ip or ip, plan.proxy_port)
         if not is_free(address):
             raise JoinError(
-                f"{shown(address)}: somebody else listens there; give the proxy another port with --port, or none with "
+                f"{shown(address)}: the address is in use; choose another port for the proxy with --port, or use "
                 "--no-proxy"
             )
 
@@ -179,9 +179,9 @@ def _redeem_token(peer: Peer, token: Token, node_id: str) -> tuple[Shared, Membe
     if not is_success(response.status):
         raise JoinError(str(refusing(peer, response)))
     try:
-        return shared_and_members(Fields.parse(response.body, f"{peer}: answer"))
+        return shared_and_members(Fields.parse(response.body, f"{peer}: response"))
     except BadFields as error:
-        raise JoinError(f"{error}; the token is used up: get another with: objstore node token DIR") from None
+        raise JoinError(f"{error}; the token has been used; create another with: objstore node token DIR") from None
 
 
 class _JoinSteps:
@@ -232,14 +232,12 @@ class _JoinSteps:
         body = self._with_any_key(
             lambda: self._calls.body_of(self._coordinator, "POST", "/v1/nodes", applicant.to_json(), timeout_s=PLAN_S)
         )
-        fields = Fields.parse(body, f"{self._coordinator}: answer")
+        fields = Fields.parse(body, f"{self._coordinator}: response")
         self._adopt_key(fields)
         members = members_file.parse(fields.long_text("members", members_file.BYTES_MAX).encode())
         node = members.by_id(state.node_id)
         if node is None:
-            raise JoinError(
-                f"{self._coordinator}: did not write this node into the members; run the same command again"
-            )
+            raise JoinError(f"{self._coordinator}: did not add this node to the members; run the same command again")
         return node, members
 
     def _is_in_use(self, label: Label) -> bool:
@@ -265,9 +263,9 @@ class _JoinSteps:
                 if error.status != HTTPStatus.FORBIDDEN:
                     raise
         raise KeyReplaced(
-            "the cluster's key was replaced since this join began (objstore node rotate-key), so what its token bought "
-            "is no good any more: get another with objstore node token DIR, on a node of the cluster, and run the "
-            "same command with that"
+            "the cluster key was replaced after this join began (objstore node rotate-key), so the stored secrets "
+            "are no longer valid; create a new token with objstore node token DIR on a node of the cluster, and run "
+            "the same command with it"
         )
 
     def _adopt_key(self, fields: Fields) -> None:

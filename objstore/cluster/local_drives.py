@@ -98,9 +98,9 @@ class LocalDrives:
                 f"{path}: nothing is mounted there; mount the drive first, or set mount_check = no in {server.ini.path}"
             )
         if path.is_symlink():
-            raise DriveError(f"{path}: is a link, which rsync does not follow; mount the drive there")
+            raise DriveError(f"{path}: is a symbolic link, which rsync does not follow; mount the drive there")
         if not path.parent.is_dir() and self.directory.nodes not in path.parents:
-            raise DriveError(f"{path.parent}: there is no such directory; make it, or mount the drive at {path}")
+            raise DriveError(f"{path.parent}: the directory does not exist; create it, or mount the drive at {path}")
         try:
             check_directory(path, Fs())
         except InitError as error:
@@ -113,8 +113,8 @@ class LocalDrives:
             check_unused(path, partial(_is_in_use, places, may_have_data))
         if self.left_on([drive]) and not may_have_data:
             raise DriveError(
-                f"{path}: holds partitions already, from which deleted objects may come back: empty it, or say "
-                "--keep-data when it left the rings less than reclaim_age (a week) ago"
+                f"{path}: already holds partitions, which could bring back deleted objects; empty it, or use "
+                "--keep-data if it left the rings less than reclaim_age (a week) ago"
             )
         if is_new:
             remove_labels(Fs(), path)
@@ -130,7 +130,7 @@ class LocalDrives:
         """Returns the node's object server. All three storage servers use the same drives."""
         server = next((each for each in self._servers() if each.role == "object-server"), None)
         if server is None:
-            raise DriveError(f"{self.node}: {self.directory.root} has no object server of that node")
+            raise DriveError(f"{self.node}: {self.directory.root} has no object server for this node")
         return server
 
     def _servers(self) -> list[ServerFile]:

@@ -28,7 +28,7 @@ class MemberChanges:
 
     def plan(self, change: Change, usage: Usage) -> ChangePlan:
         if _leaving(change, self._membership.require_holder()) is not None and self._is_without_drives(change):
-            note = "it has no drives in the rings, and is taken out of the members"
+            note = "the node has no drives in the rings, and will be removed from the members"
             return ChangePlan(self._coordinator.version(), (), notes=(note,))
         return self._coordinator.plan(change, usage)
 

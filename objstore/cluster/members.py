@@ -99,7 +99,7 @@ class Members:
         for node in self.nodes:
             if name in (node.name, node.ip):
                 return node
-        raise MembersError(f"no node {name!r}; there are: {', '.join(node.name for node in self.nodes)}")
+        raise MembersError(f"no node {name!r}; the nodes are: {', '.join(node.name for node in self.nodes)}")
 
     def addresses(self) -> frozenset[str]:
         return frozenset(node.ip for node in self.nodes)
@@ -115,11 +115,11 @@ class Members:
         others = [each for each in self.nodes if each.id != node.id]
         for other in others:
             if other.name == node.name:
-                raise MembersError(f"there is a node {node.name} already")
+                raise MembersError(f"a node named {node.name} already exists")
             if (other.ip, other.agent_port) == (node.ip, node.agent_port):
                 raise MembersError(
-                    f"{shown((node.ip, node.agent_port))} is the address of node {other.name}; when that node is gone "
-                    f"for good: objstore node remove DIR {other.name}"
+                    f"{shown((node.ip, node.agent_port))} is the address of node {other.name}; if that node is "
+                    f"permanently lost, run: objstore node remove DIR {other.name}"
                 )
             if other.ip == node.ip and set(other.ports.values()) & set(node.ports.values()):
                 raise MembersError(f"node {other.name} has the same address and storage ports ({node.ip})")
@@ -132,7 +132,7 @@ class Members:
         """Removes a node. Raises MembersError if it is the coordinator."""
         if node_id == self.holder:
             raise MembersError(
-                f"{self.holding.name} holds the ring builders; first, on another node: objstore node holder DIR"
+                f"{self.holding.name} is the ring coordinator; first run this on another node: objstore node holder DIR"
             )
         return replace(self, version=self.version + 1, nodes=tuple(node for node in self.nodes if node.id != node_id))
 
@@ -234,7 +234,7 @@ def ip_of(fields: Fields) -> str:
     except ValueError:
         raise BadFields("ip: expected an IPv4 or IPv6 address") from None
     if address.is_unspecified or address.is_multicast:
-        raise BadFields("ip: expected the address of one machine")
+        raise BadFields("ip: expected a unicast address")
     return str(address)
 
 
@@ -243,7 +243,7 @@ def ports_of(fields: Fields) -> dict[str, int]:
     ports = fields.object("ports")
     found = {kind: ports.number(kind, 1, 65535) for kind in STORAGE_KINDS}
     if len(set(found.values())) != len(found):
-        raise BadFields("ports: expected different ones")
+        raise BadFields("ports: expected a different port for each server")
     return found
 
 

@@ -58,7 +58,7 @@ class Membership:
         members = self._members
         if members.holder != self.node_id:
             holder = members.holding
-            raise NotHolder(f"the ring builders are held by {holder.name} ({shown((holder.ip, holder.agent_port))})")
+            raise NotHolder(f"the ring coordinator is {holder.name} ({shown((holder.ip, holder.agent_port))})")
         return members
 
     def change(self, change: Callable[[Members], Members]) -> Members:
@@ -84,16 +84,20 @@ class Membership:
         """Returns whether adopt() would store these members. Raises MembersRefused."""
         old = self._members
         if new.cluster != old.cluster:
-            raise MembersRefused("the members file of another cluster")
+            raise MembersRefused("the members file belongs to another cluster")
         if new.term == old.term and new.holder != old.holder:
             raise SplitHolders(
-                f"two nodes hold the ring builders in term {new.term}: {new.holding.name} and {old.holding.name}; "
-                f"decide for one and run there: objstore node holder DIR --lost"
+                f"two nodes claim to be the ring coordinator in term {new.term}: {new.holding.name} and "
+                f"{old.holding.name}; choose one and run there: objstore node holder DIR --lost"
             )
         if new.stamp < old.stamp:
-            raise MembersRefused(f"members {_shown(new)} are older than those here, {_shown(old)}")
+            raise MembersRefused(
+                f"the received members file ({_shown(new)}) is older than the local one ({_shown(old)})"
+            )
         if new.stamp == old.stamp and new != old:
-            raise MembersRefused(f"other members under the same version, {_shown(old)}")
+            raise MembersRefused(
+                f"the received members file differs from the local one, but has the same version ({_shown(old)})"
+            )
         return new.stamp > old.stamp
 
     def _written(self, members: Members) -> Members:

@@ -98,7 +98,9 @@ def free_ports(ip: str, base_port: int, count: int = len(STORAGE_KINDS)) -> int:
     for port in range(base_port, _PORT_LAST, _PORT_STEP):
         if all(is_free((ip, port + offset)) for offset in range(count)):
             return port
-    raise InitError(f"no free ports on {ip} from {base_port} on: is it an address of this machine? see: ip addr")
+    raise InitError(
+        f"no free ports on {ip}, starting at {base_port}; check that it is an address of this machine with: ip addr"
+    )
 
 
 def write_identity(draft: Path, identity: Certificate) -> None:

@@ -134,13 +134,15 @@ def lacking(name: str, own: Stamp, rings: RingState, theirs: NodeState, *, is_fo
     has_older_members = theirs.members < own
     if theirs.rings.version > rings.version:
         problem = (
-            f"{name} has rings of version {theirs.rings.version}, newer than the holder's {rings.version}: was there "
-            "another holder? To keep the holder's: objstore node holder DIR --lost, there"
+            f"{name} has rings of version {theirs.rings.version}, newer than the coordinator's {rings.version}, "
+            "possibly from another coordinator; to keep this coordinator's rings, run there: objstore node holder "
+            "DIR --lost"
         )
         return Push(has_older_members, False, problem)
     if foreign and not is_forced:
         problem = (
-            f"{name}: {', '.join(foreign)} was put there by hand and stays; to have it replaced: objstore ring push DIR"
+            f"{name}: {', '.join(foreign)} was copied there by hand and is kept; to replace it, run: objstore ring "
+            "push DIR"
         )
         return Push(has_older_members, False, problem)
     return Push(has_older_members, bool(different) or theirs.rings.version < rings.version)

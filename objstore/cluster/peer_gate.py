@@ -159,11 +159,11 @@ class PeerGate:
             try:
                 yield from _resolved(host)
             except (OSError, UnicodeError) as error:
-                self._problems.append(f"{path}: the host name {host!r} cannot be looked up: {error}")
+                self._problems.append(f"{path}: the host name {host!r} cannot be resolved: {error}")
 
     def _log_problems(self) -> None:
         while self._problems:
-            _log.error("admitting as before: %s", self._problems.pop())
+            _log.error("keeping the previous allowlist: %s", self._problems.pop())
 
     def _log_refusal(self, peer: str) -> None:
         now = self._clock.monotonic()
@@ -175,8 +175,8 @@ class PeerGate:
             del self._logged[next(iter(self._logged))]
         self._logged[peer] = now, 0
         _log.warning(
-            "connection refused: %s is in no ring and not listed; a proxy of this cluster belongs in admit_hosts "
-            "address=%s more_since_last=%d",
+            "connection refused: %s is in no ring and not in admit_hosts; if it is a proxy of this cluster, add it "
+            "to admit_hosts address=%s more_since_last=%d",
             peer,
             peer,
             count,

@@ -100,14 +100,17 @@ class _Trial:
         space for it, if there is one."""
         builder, overload = copy.deepcopy(self.changed), self._needed_overload()
         builder.set_overload(overload)
-        note = f"{self.ring} ring: overload becomes {overload:.1%}: replicas of a partition stay in different domains"
+        note = (
+            f"{self.ring} ring: overload becomes {overload:.1%}, to keep the replicas of each partition in different "
+            "failure domains"
+        )
         placed = _placed(self.ring, self.before, builder, self.now_s, self.usage, [*self.notes, note])
         return placed, next(_overfilled(placed.moves, self.usage), None)
 
     def _together(self, full: str) -> Placed:
         """Places by weight, because there is not enough free space to keep replicas apart."""
         return self._by_weight(
-            f"{self.ring} ring: {full}: replicas of some partitions stay together in one domain until there is more"
+            f"{self.ring} ring: {full}, so the replicas of some partitions share a failure domain until space is added"
         )
 
 
@@ -121,10 +124,10 @@ def _placed(ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, us
     together = 0 if is_more else _newly_colocated(before, last)
     if together:
         raise ChangeRefused(
-            f"{ring} ring: {together} replicas would come together with another of their partition in one failure "
-            "domain while others have room: add drives to the other domains first, or lower the replicas"
+            f"{ring} ring: {together} replicas would share a failure domain with another replica of their partition, "
+            "although other domains are available; add drives to the other domains first, or lower the replica count"
         )
-    full = [f"{ring} ring: {text}: uploads there will be refused" for text in _overfilled(moves, usage)]
+    full = [f"{ring} ring: {text}, so it will refuse uploads" for text in _overfilled(moves, usage)]
     return Placed(changed, moves, (*notes, *full))
 
 
@@ -181,7 +184,7 @@ def _overfilled(moves: RingMoves, usage: Usage) -> Iterator[str]:
         incoming_bytes = (drive.gains - drive.gives) * (moves.partition_bytes or 0)
         if free_bytes is not None and incoming_bytes > free_bytes:
             where = f"{shown((drive.ip, drive.port))}/{drive.device}"
-            yield f"{where} would get {incoming_bytes} bytes more and has room for {free_bytes}"
+            yield f"{where} would receive {incoming_bytes} bytes but has only {free_bytes} free"
 
 
 def _places(builder: RingBuilder) -> dict[int, Place]:

@@ -35,8 +35,8 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
         mine = {server.address for server in servers if server.role == role}
         if mine and not mine & known:
             yield (
-                f"{path}: this is the ring of another cluster: none of its devices has the address of an {role} here "
-                f"({_some(mine)}); it has {_some(known)}"
+                f"{path}: this is the ring of another cluster: none of its devices has the address of a local {role} "
+                f"({_some(mine)}); its addresses are {_some(known)}"
             )
 
 
@@ -58,7 +58,7 @@ def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str
     if mismatch:
         yield (
             f"{cluster.swift_dir / 'swift.conf'}: [swift-hash]: these secrets do not match the data in {mismatch} was "
-            "written with others; put the old swift.conf back, or mount the right drive there"
+            "written with other secrets; restore the old swift.conf, or mount the right drive there"
         )
 
 

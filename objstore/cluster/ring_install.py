@@ -119,13 +119,16 @@ class InstalledRings:
             expected = {name: digest for name, (digest, _) in rings.files.items()}
             is_whole = all(state.digests.get(name) == digest for name, digest in expected.items())
             if rings.version < state.version:
-                raise OlderRings(f"rings of version {rings.version} are older than those here, {state.version}")
+                raise OlderRings(
+                    f"rings of version {rings.version} are older than the installed version {state.version}"
+                )
             if rings.version == state.version and self._manifests()[0].rings != expected:
-                raise OlderRings(f"other rings of the same version, {rings.version}, are here already")
+                raise OlderRings(f"different rings of version {rings.version} are already installed")
             foreign = [name for name in state.foreign if name in expected and state.digests[name] != expected[name]]
             if foreign and not is_forced:
                 raise ForeignRings(
-                    f"{', '.join(foreign)} was put here by hand and stays; to have it replaced: objstore ring push DIR"
+                    f"{', '.join(foreign)} was copied here by hand and is kept; to replace it, run: objstore ring "
+                    "push DIR"
                 )
             if not (is_whole and rings.version == state.version):
                 self._replace(rings)

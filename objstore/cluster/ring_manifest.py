@@ -114,7 +114,7 @@ def _digests(value: object, names: re.Pattern[str], where: str) -> dict[str, str
         raise InvalidManifest(f"{where}: expected a JSON object")
     for name, digest in value.items():
         if names.fullmatch(name) is None:
-            raise InvalidManifest(f"{where}: {name!r:.80} is no name of a file that may be there")
+            raise InvalidManifest(f"{where}: {name!r:.80} is not a valid file name")
         if not isinstance(digest, str) or _DIGEST.fullmatch(digest) is None:
             raise InvalidManifest(f"{where}: {name} is {digest!r:.80}: expected a SHA-256 in hex")
     return value

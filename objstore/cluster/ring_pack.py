@@ -41,7 +41,7 @@ def unpacked(data: bytes) -> tuple[int, RingSet]:
     """Decodes and validates the output of packed(), and returns the term and the rings. Raises BadRings."""
     head, newline, _ = data[:_HEAD_MAX].partition(b"\n")
     if not newline:
-        raise BadRings("rings: expected a line of JSON in front of them")
+        raise BadRings("rings: expected a line of JSON before the files")
     try:
         fields = Fields.parse(head, "rings")
         term, version = fields.number("term", 1), fields.number("version", 1)
@@ -59,17 +59,17 @@ def unpacked(data: bytes) -> tuple[int, RingSet]:
         files[name] = digest, _checked(name, bytes(view[:size]), digest, files)
         view = view[size:]
     if not files:
-        raise BadRings("rings: expected at least one")
+        raise BadRings("rings: expected at least one file")
     return term, RingSet(version, files)
 
 
 def _checked(name: str, data: bytes, digest: str, others: Mapping[str, object]) -> bytes:
     if not is_ring_name(name):
-        raise BadRings(f"rings: {name!r} is no name of a ring")
+        raise BadRings(f"rings: {name!r} is not a valid ring name")
     if name in others:
-        raise BadRings(f"rings: {name} comes twice")
+        raise BadRings(f"rings: {name} occurs twice")
     if digest_of(data) != digest:
-        raise BadRings(f"{name}: its bytes have not the digest that came with them")
+        raise BadRings(f"{name}: the content does not match its digest")
     try:
         read(io.BytesIO(data))
     except InvalidRing as error:

@@ -57,7 +57,7 @@ _FILTERS = {
 _MAX_CONNECTIONS = 8
 _HEAD = """\
 # {title}
-# Every module can be written to by the replicators of other nodes, and by nobody be read or listed.
+# The replicators of other nodes can write to every module. No module can be read or listed.
 address = {ip}
 port = {port}
 use chroot = no
@@ -183,7 +183,7 @@ def allowed(text: str) -> list[str]:
 def sample() -> str:
     """Returns the text of etc/rsyncd.conf-sample, for a dedicated node."""
     head = _HEAD.format(
-        title="rsyncd.conf of a storage node; hosts allow: the addresses of all nodes' replication network.",
+        title="rsyncd.conf for a storage node. Set hosts allow to the replication network of all nodes.",
         ip="0.0.0.0",
         port=873,
         hosts="10.0.0.0/8",

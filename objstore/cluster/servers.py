@@ -196,7 +196,7 @@ def _tls_problems(ini: IniFile, settings: ServerSettings) -> Iterator[ConfigProb
         if getattr(settings, other) and not value:
             yield ConfigProblem(str(ini.path), DEFAULT, key, "", f"a file, because {other} is set")
         elif value and not Path(value).is_file():
-            yield ConfigProblem(str(ini.path), DEFAULT, key, value, "a PEM file that is there")
+            yield ConfigProblem(str(ini.path), DEFAULT, key, value, "an existing PEM file")
 
 
 def _clashes(servers: list[ServerFile]) -> Iterator[ConfigProblem]:
@@ -206,6 +206,6 @@ def _clashes(servers: list[ServerFile]) -> Iterator[ConfigProblem]:
         first = seen.setdefault(server.address, server)
         if first is not server:
             yield ConfigProblem(
-                str(server.ini.path), DEFAULT, "bind_port", str(server.address[1]), "a port of its own",
-                f"{first.ini.path} has the same",
+                str(server.ini.path), DEFAULT, "bind_port", str(server.address[1]), "a unique port",
+                f"{first.ini.path} has the same port",
             )  # fmt: skip

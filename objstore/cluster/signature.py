@@ -92,7 +92,7 @@ class Verifier:
             for key in self._keys()
         ]
         if scheme != _SCHEME or not any(matches):
-            raise UnknownKey("the signature is not that of a member of this cluster")
+            raise UnknownKey("the request is not signed by a member of this cluster")
         self._admit(int(found[_DATE]), found[_NONCE])
         return found[_NODE], found[_DIGEST]
 
@@ -102,14 +102,14 @@ class Verifier:
         if abs(off_ms) > WINDOW_MS:
             raise NotSigned(
                 f"the sender's clock is {abs(off_ms) / 1000:.0f} s {'ahead of' if off_ms > 0 else 'behind'} this "
-                f"node's, at most {WINDOW_MS / 1000:.0f} s are let pass: have both set by chrony or systemd-timesyncd"
+                f"node's, and the limit is {WINDOW_MS / 1000:.0f} s; synchronize both with chrony or systemd-timesyncd"
             )
         if date_ms < self._started_ms:
-            raise NotSigned("the request was signed before this agent started: send it again")
+            raise NotSigned("the request was signed before this agent started; send it again")
         while self._nonces and next(iter(self._nonces.values())) < now_ms:
             self._nonces.popitem(last=False)
         if nonce in self._nonces:
-            raise NotSigned("the request has been received before")
+            raise NotSigned("the request is a replay of an earlier one")
         if len(self._nonces) >= _NONCES_MAX:
             raise NotSigned("too many requests in a short time")
         self._nonces[nonce] = now_ms + 2 * WINDOW_MS

@@ -108,7 +108,7 @@ def gather(
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
             *elsewhere.unknown,
-            *((node, f"{node}: its disks did not answer within {deadline_s:g} s") for node in unresponsive),
+            *((node, f"{node}: its drives did not respond within {deadline_s:g} s") for node in unresponsive),
         ),
         lost,
         elsewhere.voteless,
@@ -198,7 +198,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
     def look(path: Path, mount_check: bool) -> DiskFact:
         fact = disk_fact(node, path, mount_check)
         if not fact.problem and (problem := drive_problem(guards, path.name)):
-            return DiskFact(node, path.name, problem)
+            return DiskFact(node, path.name, f"refused: {problem}")
         return replace(fact, voteless=Voteless(cache, SystemClock()).by_drive(files, rings, path.name)[path.name])
 
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
@@ -207,9 +207,11 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
         for name, weight in sorted(weights.items()):
             fact = facts.get(str(root / name))
             if name in failed:
-                fact = DiskFact(node, name, f"out of service ({failed[name]}); it comes back by itself when it works")
+                fact = DiskFact(
+                    node, name, f"out of service ({failed[name]}); it returns automatically when it works again"
+                )
             if fact is None:
-                found.unknown.append(f"{node} {name}: did not respond within {drive_deadline_s:g} s")
+                found.unknown.append(f"drive {node}/{name} did not respond within {drive_deadline_s:g} s")
             else:
                 found.disks.append(replace(fact, is_drained=not weight))
     return found

@@ -26,9 +26,11 @@ def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> Other
         client = connect(directory)
         facts = client.local_facts(ASK_S)
     except ChannelError as error:
-        return OtherNodes(unknown=(("", f"other nodes: the agent of this node does not answer: {error}"),))
+        return OtherNodes(
+            unknown=(("", f"the state of other nodes is unknown, because the local agent does not respond: {error}"),)
+        )
     except DomainError as error:
-        return OtherNodes(unknown=(("", f"other nodes: {error}"),))
+        return OtherNodes(unknown=(("", f"the state of other nodes is unknown: {error}"),))
     responsive = [
         node for node in facts.nodes if node.name not in local and node.age_s is not None and node.age_s <= SILENT_S
     ]
@@ -41,15 +43,24 @@ def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> Other
 
 def _unknown(facts: ClusterFacts, where: str) -> Iterator[tuple[str, str]]:
     if not facts.nodes:
-        yield facts.holder, f"other nodes: the holder of the rings, {where}, has not been heard of yet"
+        yield (
+            facts.holder,
+            f"the state of other nodes is unknown, because the ring coordinator, {where}, has not reported yet",
+        )
     elif facts.age_s > SILENT_S:
-        yield facts.holder, f"other nodes: the holder of the rings, {where}, is silent since {facts.age_s:.0f} s"
+        yield (
+            facts.holder,
+            (
+                f"the state of other nodes is unknown, because the ring coordinator, {where}, has not reported for "
+                f"{facts.age_s:.0f} s"
+            ),
+        )
         return
     for node in facts.nodes:
         if node.problem:
-            since = "" if node.age_s is None else f" (it answered {node.age_s:.0f} s ago)"
+            since = "" if node.age_s is None else f" (last response {node.age_s:.0f} s ago)"
             yield node.name, f"{node.problem}{since}"
         elif node.age_s is None or node.age_s > SILENT_S:
-            yield node.name, f"{node.name}: its agent does not answer"
+            yield node.name, f"{node.name}: its agent does not respond"
     for text in facts.foreign:
         yield facts.holder, text

@@ -58,9 +58,9 @@ class Steps:
             return self._waiting_text("the next step follows", manifest, facts, known)
         texts = []
         if manifest.has_more and manifest.is_paused:
-            texts.append("paused: to have the next step follow: objstore ring resume DIR")
+            texts.append("paused; to continue, run: objstore ring resume DIR")
         elif manifest.has_more:
-            texts.append(f"stopped: {self._refused[1]}; by hand: objstore ring continue DIR")
+            texts.append(f"stopped: {self._refused[1]}; to continue by hand, run: objstore ring continue DIR")
         if manifest.is_moving:
             texts.append(self._waiting_text(RELEASING, manifest, facts, known))
         return "; ".join(texts)
@@ -69,13 +69,13 @@ class Steps:
         behind = [f"{shown(each)} (has other rings)" for each in self._foreign.behind(known, manifest.version)]
         waiting = [*_waiting_for(facts, manifest.version), *behind]
         if waiting:
-            return f"{subject} when everything is in its place; not yet: {_named(waiting)}{_cause(facts)}"
+            return f"{subject} when replication has finished; waiting for: {_named(waiting)}{_cause(facts)}"
         wait_s = self._wait_s(known, manifest.version)
         if wait_s > 0:
             foreign = _named(list(map(shown, self._foreign.among(known, manifest.version))))
             return (
-                f"{subject} in {-(-wait_s // 60):.0f} min, when min_part_hours have passed, an hour at "
-                f"least: nobody can tell whether everything is in its place at {foreign} (no member)"
+                f"{subject} in {-(-wait_s // 60):.0f} min, when min_part_hours (at least an hour) have passed, "
+                f"because progress is unknown at {foreign} (not a member)"
             )
         return f"{subject} now"
 
@@ -115,9 +115,9 @@ class Steps:
             moves = self._coordinator.go_on(manifest.version)
         except ChangeRefused as error:
             self._refused = manifest.version, str(error)
-            _log.warning("no further step of the change: %s", error)
+            _log.warning("the next step of the change was refused: %s", error)
             return False
-        _log.info("everything is in its place: next step moves=%d", moves)
+        _log.info("replication has finished; applied the next step moves=%d", moves)
         return moves > 0
 
     def _is_step_due(self, manifest: Manifest) -> bool:

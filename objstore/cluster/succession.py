@@ -67,7 +67,7 @@ class Succession:
             # Recover and adopt the files now, while this node is still allowed to change them.
             self._coordinator.rings()
             members = self._membership.change(lambda now: now.held_by(to))
-            _log.info("handed the ring builders over to node=%s term=%d", members.holding.name, members.term)
+            _log.info("handed the coordinator role over to node=%s term=%d", members.holding.name, members.term)
         files = [*self._etc.glob(f"*{BUILDER_SUFFIX}"), *self._etc.glob("*.ring.gz"), self._etc / FILE_NAME]
         content = {path.name: base64.b64encode(path.read_bytes()).decode() for path in sorted(files)}
         return json.dumps({"members": members.to_json().decode(), "files": content}).encode()
@@ -82,7 +82,7 @@ class Succession:
         changed or the call can be repeated.
         """
         if self._membership.is_holder:
-            return self._confirm() if is_lost else "this node holds the ring builders already"
+            return self._confirm() if is_lost else "this node is already the ring coordinator"
         before = self._membership.members.holding
         if is_lost:
             self._require_lost()
@@ -91,12 +91,12 @@ class Succession:
         response = self._request_hand_over(before.name, peer)
         members, files = _handed_over(response, f"{peer}: handover")
         if members.holder != self._membership.node_id:
-            raise NotHolder(f"{before.name} has handed the builders to {members.holding.name}")
+            raise NotHolder(f"{before.name} has handed the coordinator role over to {members.holding.name}")
         # Check that the members are acceptable before any file is replaced.
         self._membership.is_newer(members)
         self._write(files)
         self._membership.adopt(members)
-        return f"the ring builders came from {before.name}"
+        return f"this node is now the ring coordinator; it received the builders from {before.name}"
 
     def _request_hand_over(self, name: str, peer: Peer) -> bytes:
         body = json.dumps({"to": self._membership.node_id}).encode()
@@ -104,7 +104,7 @@ class Succession:
             return self._calls.body_of(peer, "POST", "/v1/handover", body, timeout_s=PUSH_S, answer_max=2 * BYTES_MAX)
         except ChannelError as error:
             raise HolderSilent(
-                f"{name} did not hand over ({error}): start it and try again, or, when it is gone for good: "
+                f"{name} did not hand over ({error}); start it and try again, or if it is permanently lost, run: "
                 "objstore node holder DIR --lost"
             ) from None
 
@@ -115,7 +115,7 @@ class Succession:
             self._calls.members(peer_of(coordinator))
         except (ChannelError, MembersError):
             return
-        raise MembersError(f"{coordinator.name} answers: have it hand over, without --lost")
+        raise MembersError(f"{coordinator.name} is responding, so it is not lost; run the command without --lost")
 
     def _confirm(self) -> str:
         """Resolves a split brain in favour of this coordinator, by starting a later term with rings that are newer than
@@ -123,8 +123,8 @@ class Succession:
         self._coordinator.rings()
         self._jump()
         members = self._membership.take_over()
-        _log.warning("holds the ring builders whatever others say, term=%d", members.term)
-        return f"this node holds the ring builders, now in term {members.term}: who said the same steps down"
+        _log.warning("overriding any other ring coordinator term=%d", members.term)
+        return f"this node is the ring coordinator, now in term {members.term}; any other coordinator will step down"
 
     def _jump(self) -> None:
         manifest = read_manifest(self._etc, self._fs) or Manifest()
@@ -136,8 +136,11 @@ class Succession:
         self._jump()
         rings = self._coordinator.rebuild_from_rings()
         self._membership.take_over()
-        _log.warning("took the ring builders over from lost node=%s rings=%d", lost, rings.version)
-        return f"builders were made from the rings of {source}; {lost} has lost its part when it comes back"
+        _log.warning("took the coordinator role over from lost node=%s rings=%d", lost, rings.version)
+        return (
+            f"this node is now the ring coordinator, with builders recreated from the rings of {source}; {lost} will "
+            "step down if it returns"
+        )
 
     def _fetch_newest(self) -> str:
         """Installs the newest rings from any responsive node, and returns that node's name. Raises MembersError if a
@@ -150,11 +153,14 @@ class Succession:
                 theirs = self._calls.members(peer_of(node))
                 rings = self._calls.rings(peer_of(node))
             except DomainError as error:
-                _log.warning("node=%s is not asked for its rings: %s", node.name, error)
+                _log.warning("could not fetch the rings of node=%s: %s", node.name, error)
                 continue
             if theirs.stamp > members.stamp:
                 self._membership.adopt(theirs)
-                raise MembersError(f"{node.name} knows newer members, with {theirs.holding.name} as holder: look again")
+                raise MembersError(
+                    f"{node.name} has a newer members file, in which {theirs.holding.name} is the ring coordinator; "
+                    "check the cluster's state before trying again"
+                )
             if rings.version > newest:
                 try:
                     self._installed.install(rings)
@@ -194,7 +200,7 @@ def _handed_over(body: bytes, what: str) -> tuple[Members, dict[str, bytes]]:
     for name in files.names(_BUILDERS_MAX):
         stem = name.removesuffix(BUILDER_SUFFIX) + (".ring.gz" if name.endswith(BUILDER_SUFFIX) else "")
         if name != FILE_NAME and not is_ring_name(stem):
-            raise BadFields(f"{what}: {name!r:.80} is no name of a ring or builder")
+            raise BadFields(f"{what}: {name!r:.80} is not a valid name for a ring or builder")
         try:
             found[name] = base64.b64decode(files.long_text(name, 2 * BYTES_MAX), validate=True)
         except ValueError:

@@ -56,7 +56,7 @@ def parse(text: str) -> Token:
     text = text.strip()
     if not text.startswith(PREFIX):
         raise TokenError(
-            f"is no join token: expected one that begins with {PREFIX}, as printed by: objstore node token"
+            f"is not a join token: expected one that begins with {PREFIX}, as printed by: objstore node token"
         )
     coded = text.removeprefix(PREFIX)
     try:
@@ -68,9 +68,9 @@ def parse(text: str) -> Token:
         version, token_id, secret, fingerprint = _HEAD.unpack(data[: _HEAD.size])
         address = data[_HEAD.size : -_CRC.size].decode()
     except (ValueError, binascii.Error):
-        raise TokenError("was not copied whole: copy all of what objstore node token printed") from None
+        raise TokenError("is incomplete or damaged; copy the whole token that objstore node token printed") from None
     if version != _VERSION:
-        raise TokenError(f"is of version {version}: this release knows version {_VERSION}")
+        raise TokenError(f"has version {version}, but this release supports only version {_VERSION}")
     return Token(token_id.hex(), secret.hex(), fingerprint.hex(), address)
 
 

@@ -59,7 +59,7 @@ class TokenStore:
         """Raises TokenStoreError."""
         with self._changing(now_s) as records:
             if sum(not each.used for each in records) >= _TOKENS_MAX:
-                raise TokenStoreError(f"{_TOKENS_MAX} join tokens are waiting to be used: wait until they expire")
+                raise TokenStoreError(f"there are already {_TOKENS_MAX} unused join tokens; wait until they expire")
             records.append(_TokenRecord(token.id, tokens.digest_of(token.secret), now_s + LIFE_S, 0, 0))
 
     def redeem(self, token_id: str, secret: str, now_s: int) -> None:
@@ -73,7 +73,9 @@ class TokenStore:
                     replace(found, used=found.used or now_s) if is_right else replace(found, wrong=found.wrong + 1)
                 )
         if not is_right or found.wrong >= WRONG_MAX:
-            raise TokenRefused("this is no join token of this cluster, or it was tried wrongly too often")
+            raise TokenRefused(
+                "this join token is not valid for this cluster, or was disabled after too many failed attempts"
+            )
         if found.used:
             raise TokenRefused(_with_next_step(f"this join token was used {_ago(now_s - found.used)}"))
         if found.expires <= now_s:
@@ -112,11 +114,11 @@ class TokenStore:
                 for each in entries
             ]
         except BadFields as error:
-            raise TokenStoreError(f"{error}; remove the file: only tokens not yet used are lost") from None
+            raise TokenStoreError(f"{error}; delete the file, which loses only the unused tokens") from None
 
 
 def _with_next_step(why: str) -> str:
-    return f"{why}; get another with: objstore node token DIR, on a node of the cluster"
+    return f"{why}; create another on a node of the cluster with: objstore node token DIR"
 
 
 def _ago(seconds: int) -> str:

@@ -194,7 +194,7 @@ def reasons(facts: Facts, now_s: float) -> list[Reason]:
         *_empty_drive_problems(facts.disks),
         *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s)) is not None),
         *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
-        *(_backfill_problem(node, node, count) for node, count in facts.voteless.items() if count),
+        *(_backfill_problem(node, f"node {node}", count) for node, count in facts.voteless.items() if count),
         *_ring_problems(facts.digests or {}),
         *(Reason(Verdict.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
     ]
@@ -229,8 +229,8 @@ def _replica_problems(copies: Iterable[CopiesFact]) -> Iterator[Reason]:
     for fact in copies:
         for left, count in sorted(fact.short.items()):
             severity = Verdict.DATA_AT_RISK if is_at_risk(left, fact.expected) else Verdict.DEGRADED
-            available = "no copy answers" if not left else f"{left} of {fact.expected} copies answer"
-            yield Reason(severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} of which {available}")
+            available = "no available replica" if not left else f"{left} of {fact.expected} replicas available"
+            yield Reason(severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}")
 
 
 def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
@@ -241,9 +241,7 @@ def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
     for node, roles in by_node.items():
         states = {state for each in roles.values() for state in each}
         if states == {"held"}:
-            yield _degraded(
-                "node", node, f"node {node} is held down; let it start with: objstore node start DIR {node}"
-            )
+            yield _degraded("node", node, f"node {node} is stopped; start it with: objstore node start DIR {node}")
             continue
         for role, each in roles.items():
             down = [state for state in each if state != "ready"]
@@ -253,18 +251,20 @@ def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
 
 
 def _drive_problems(disk: DiskFact, now_s: float) -> Iterator[Reason]:
-    where = f"{disk.node} {disk.device}"
+    where = f"drive {disk.node}/{disk.device}"
     if disk.problem:
-        yield _degraded("disk", disk.node, f"{where}: {disk.problem}")
+        yield _degraded("disk", disk.node, f"{where} is {disk.problem}")
         return
     used = 1 - disk.avail / disk.size if disk.size else 0.0
     if used >= FULL:
-        yield _degraded("full", disk.node, f"{where}: full ({used:.1%} used), uploads are refused; add drives")
+        yield _degraded("full", disk.node, f"{where} is full ({used:.1%} used) and refuses uploads; add drives")
     elif used >= NEAR_FULL:
-        yield _degraded("near-full", disk.node, f"{where}: nearly full ({used:.1%} used); add drives")
+        yield _degraded("near-full", disk.node, f"{where} is nearly full ({used:.1%} used); add drives")
     if disk.quarantined:
         yield _degraded(
-            "quarantined", disk.node, f"{where}: {_count(disk.quarantined, 'item')} in quarantine; see its log for each"
+            "quarantined",
+            disk.node,
+            f"{where} has {_count(disk.quarantined, 'item')} in quarantine; see the node's log for details",
         )
     if disk.voteless:
         yield _backfill_problem(disk.node, where, disk.voteless)
@@ -275,13 +275,17 @@ def _drive_problems(disk: DiskFact, now_s: float) -> Iterator[Reason]:
         yield _degraded(
             "async-pending",
             disk.node,
-            f"{where}: {least}{_count(disk.pending, 'row')} wait for container servers, the oldest {duration(age_s)}",
+            f"{where} has {least}{_count(disk.pending, 'pending container update')}; the oldest has waited "
+            f"{duration(age_s)}",
         )
 
 
 def _backfill_problem(node: str, where: str, partitions: int) -> Reason:
     count = _count(partitions, "partition")
-    text = f"{where}: catching up with {count}; until then strong reads and writes of those need all other copies"
+    text = (
+        f"{where} is backfilling {count}; until it finishes, strongly consistent requests to them need all other "
+        "replicas"
+    )
     return _degraded("votes", node, text)
 
 
@@ -293,7 +297,7 @@ def _empty_drive_problems(disks: Iterable[DiskFact]) -> Iterator[Reason]:
         return
     for disk in usable:
         if not disk.partitions and not disk.is_drained:
-            text = f"{disk.node} {disk.device}: empty, while others are not; replication is to fill it"
+            text = f"drive {disk.node}/{disk.device} is empty, unlike the others; replication will fill it"
             yield _degraded("empty", disk.node, text)
 
 
@@ -306,19 +310,19 @@ def _daemon_problem(daemon: DaemonFact, now_s: float) -> Reason | None:
     if daemon.state == "waiting" and late_s > allowed_s:
         return _degraded("overdue", daemon.node, f"{where}: the next pass is overdue by {duration(late_s)}")
     if not daemon.is_complete:
-        cause = _count(daemon.failures, "failure") if daemon.failures else "it was broken off"
-        return _degraded("pass-failed", daemon.node, f"{where}: the last pass was not complete ({cause})")
+        cause = _count(daemon.failures, "failure") if daemon.failures else "it was interrupted"
+        return _degraded("pass-failed", daemon.node, f"{where}: the last pass did not complete ({cause})")
     if daemon.handoffs:
         left = _count(daemon.handoffs, "partition")
-        return _degraded("handoffs", daemon.node, f"{where}: {left} away from the primaries at the last pass")
+        return _degraded("handoffs", daemon.node, f"{where}: the last pass left {left} on handoff drives")
     return None
 
 
 def _replication_problem(fact: ReplicationFact, now_s: float) -> Reason | None:
     age_s = now_s - fact.last_s
-    text = f"{fact.kind} replication of {fact.node} ended its last pass {duration(age_s)} ago"
+    text = f"{fact.kind} replication of {fact.node} finished its last pass {duration(age_s)} ago"
     if age_s > RECLAIM_AGE_S:
-        text += ", longer than deletions are remembered: what was deleted may come back"
+        text += ", which is longer than tombstones are kept; deleted data may reappear"
         return Reason(Verdict.DATA_AT_RISK, "replication", fact.node, text)
     return _degraded("replication", fact.node, text) if age_s > REPLICATION_AGE_MAX_S else None
 
@@ -328,7 +332,7 @@ def _ring_problems(digests: Mapping[str, Mapping[str, str]]) -> Iterator[Reason]
         usual = Counter(by_node.values()).most_common(1)[0][0] if by_node else ""
         for node, digest in by_node.items():
             if digest != usual:
-                how = "differs from that of the others" if digest else "is missing or cannot be read"
+                how = "differs from the other nodes'" if digest else "is missing or cannot be read"
                 yield _degraded("ring", node, f"{node}: its {ring} {how}; copy the current one there")
         if by_node and not usual:
             yield _degraded("ring", "", f"{ring} is missing or cannot be read on most nodes")

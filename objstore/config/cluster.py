@@ -44,7 +44,8 @@ class OwnSettings(Settings):
     consistency: str = setting(
         "available",
         choice("available", "strong"),
-        "strong: a read sees every acknowledged write; both need more than half of a partition's primaries.",
+        "With strong, a read sees every acknowledged write, and reads and writes need a majority of a partition's "
+        "primaries.",
     )
 
 
@@ -52,19 +53,23 @@ class OwnSettings(Settings):
 class HashSettings(Settings):
     """The hash secrets. Never change them once the cluster has data."""
 
-    swift_hash_path_prefix: str = setting("", text, "Put before every path that is hashed. Secret.")
-    swift_hash_path_suffix: str = setting("", text, "Put after every path that is hashed. Secret.")
+    swift_hash_path_prefix: str = setting("", text, "A secret that is prepended to every path before hashing.")
+    swift_hash_path_suffix: str = setting("", text, "A secret that is appended to every path before hashing.")
 
 
 @dataclass(frozen=True)
 class PolicySettings(Settings):
     """Each storage policy has one section. Its index is stored on disk and must never be reused."""
 
-    name: str = setting("", text, "What clients say in X-Storage-Policy: letters, digits and dashes.")
+    name: str = setting("", text, "The name that clients use in X-Storage-Policy: letters, digits and dashes.")
     aliases: tuple[str, ...] = setting("", names, "Other names for the same policy.")
-    policy_type: str = setting("replication", choice("replication", "erasure_coding"), "How copies are kept.")
-    default: bool = setting("no", boolean, "The policy of containers that ask for none. One policy has it.")
-    deprecated: bool = setting("no", boolean, "No new containers; what is there stays readable and writable.")
+    policy_type: str = setting("replication", choice("replication", "erasure_coding"), "How redundancy is provided.")
+    default: bool = setting(
+        "no", boolean, "Use this policy for containers that request none. Exactly one policy is the default."
+    )
+    deprecated: bool = setting(
+        "no", boolean, "Refuse new containers with this policy. Existing ones stay readable and writable."
+    )
     diskfile_module: str = setting("", text, "The storage engine: empty or egg:swift#replication.fs.", advanced=True)
 
 
@@ -72,23 +77,32 @@ class PolicySettings(Settings):
 class LimitSettings(Settings):
     """Limits on requests. They must be the same on every server, and clients can read them at /info."""
 
-    max_file_size: int = setting(str(_DEFAULT_LIMITS.max_file_size), number(1), "Bytes of one object.")
-    max_meta_name_length: int = setting("128", number(1), "Bytes of one metadata name.")
-    max_meta_value_length: int = setting("256", number(1), "Bytes of one metadata value.")
-    max_meta_count: int = setting("90", number(1), "Metadata items of an object, container or account.")
-    max_meta_overall_size: int = setting("4096", number(1), "Bytes of all its metadata names and values.")
-    max_header_size: int = setting("8192", number(1), "Bytes of one header line.")
-    max_object_name_length: int = setting("1024", number(1), "Bytes of an object's name.")
-    max_container_name_length: int = setting("256", number(1), "Bytes of a container's name.")
-    max_account_name_length: int = setting("256", number(1), "Bytes of an account's name.")
-    container_listing_limit: int = setting("10000", number(1), "Most rows of one page of objects.")
-    account_listing_limit: int = setting("10000", number(1), "Most rows of one page of containers.")
-    extra_header_count: int = setting(
-        "0", number(0), "Headers that a request may have beyond 160; those of metadata do not count."
+    max_file_size: int = setting(str(_DEFAULT_LIMITS.max_file_size), number(1), "Maximum size of an object, in bytes.")
+    max_meta_name_length: int = setting("128", number(1), "Maximum length of a metadata name, in bytes.")
+    max_meta_value_length: int = setting("256", number(1), "Maximum length of a metadata value, in bytes.")
+    max_meta_count: int = setting(
+        "90", number(1), "Maximum number of metadata items on an object, container or account."
     )
-    valid_api_versions: tuple[str, ...] = setting("v1,v1.0", names, "What a path may begin with.", advanced=True)
+    max_meta_overall_size: int = setting(
+        "4096", number(1), "Maximum total size of its metadata names and values, in bytes."
+    )
+    max_header_size: int = setting("8192", number(1), "Maximum length of a header line, in bytes.")
+    max_object_name_length: int = setting("1024", number(1), "Maximum length of an object name, in bytes.")
+    max_container_name_length: int = setting("256", number(1), "Maximum length of a container name, in bytes.")
+    max_account_name_length: int = setting("256", number(1), "Maximum length of an account name, in bytes.")
+    container_listing_limit: int = setting("10000", number(1), "Maximum number of objects in one page of a listing.")
+    account_listing_limit: int = setting("10000", number(1), "Maximum number of containers in one page of a listing.")
+    extra_header_count: int = setting(
+        "0", number(0), "Number of request headers allowed in addition to 160. Metadata headers do not count."
+    )
+    valid_api_versions: tuple[str, ...] = setting(
+        "v1,v1.0", names, "The API versions with which a path may begin.", advanced=True
+    )
     auto_create_account_prefix: str = setting(
-        ".", text, "First character of accounts that the cluster makes for itself. Leave it.", advanced=True
+        ".",
+        text,
+        "The first character of the names of the cluster's internal accounts. Do not change it.",
+        advanced=True,
     )
 
     def limits(self) -> Limits:
@@ -130,8 +144,8 @@ def _secrets(ini: IniFile, problems: list[ConfigProblem]) -> HashSecrets | None:
                 HASH_SECTION,
                 "swift_hash_path_suffix",
                 "",
-                "a secret in it or in swift_hash_path_prefix",
-                "the same on every server of the cluster, and never changed",
+                "a secret in this key or in swift_hash_path_prefix",
+                "it must be the same on every server of the cluster, and must never change",
             )
         )
         return None
@@ -158,14 +172,14 @@ def _policies(ini: IniFile, problems: list[ConfigProblem]) -> Policies | None:
 def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy | None:
     match = POLICY_SECTION.fullmatch(section)
     if match is None:
-        problems.append(ConfigProblem(str(ini.path), section, "", "", "[storage-policy:N], N a whole number"))
+        problems.append(ConfigProblem(str(ini.path), section, "", "", "[storage-policy:N], where N is a whole number"))
         return None
     pairs = _pairs(ini, section)
     if pairs.get("policy_type", "").lower() == "erasure_coding":
         problems.append(
             ConfigProblem(
                 str(ini.path), section, "policy_type", "erasure_coding", "replication",
-                "erasure coding is not served by this version",
+                "this version does not support erasure coding",
             )
         )  # fmt: skip
         return None

@@ -14,7 +14,7 @@ SECTION = "dispersion"
 
 def _version(value: str) -> str:
     if value not in ("1", "1.0"):
-        raise ValueError("other versions need Keystone, which these tools do not speak")
+        raise ValueError("other versions need Keystone, which these tools do not support")
     return value
 
 
@@ -25,20 +25,22 @@ _auth_version = Kind(_version, "1.0")
 class DispersionSettings(Settings):
     """Use a dedicated account whose user may create containers with any storage policy."""
 
-    auth_version: str = setting("1.0", _auth_version, "Version of the authentication.")
-    auth_url: str = setting("http://localhost:8080/auth/v1.0", text, "Where tokens are given out.")
+    auth_version: str = setting("1.0", _auth_version, "The version of the authentication protocol.")
+    auth_url: str = setting("http://localhost:8080/auth/v1.0", text, "The URL at which tokens are issued.")
     auth_user: str = setting("dpstats:dpstats", text, "The user, as ACCOUNT:USER.")
-    auth_key: str = setting("", text, "Its key.")
-    swift_dir: str = setting("/etc/swift", text, "Where swift.conf and the rings are.")
-    dispersion_coverage: float = setting("1.0", decimal(0, 100), "Percent of the partitions that get a sample.")
-    retries: int = setting("5", number(0), "How often what failed is tried again.")
-    concurrency: int = setting("25", number(1, 1000), "Requests at once.")
-    container_populate: bool = setting("yes", boolean, "Populate makes containers.")
-    object_populate: bool = setting("yes", boolean, "Populate makes objects.")
-    container_report: bool = setting("yes", boolean, "The report is about containers.")
-    object_report: bool = setting("yes", boolean, "The report is about objects.")
-    dump_json: bool = setting("no", boolean, "The report is JSON.")
-    endpoint_type: str = setting("publicURL", text, "Accepted for Swift's sake: of Keystone.", advanced=True)
+    auth_key: str = setting("", text, "The user's key.")
+    swift_dir: str = setting("/etc/swift", text, "The directory of swift.conf and the rings.")
+    dispersion_coverage: float = setting("1.0", decimal(0, 100), "The percentage of partitions that receive a sample.")
+    retries: int = setting("5", number(0), "How often a failed request is retried.")
+    concurrency: int = setting("25", number(1, 1000), "The number of concurrent requests.")
+    container_populate: bool = setting("yes", boolean, "Create sample containers when populating.")
+    object_populate: bool = setting("yes", boolean, "Create sample objects when populating.")
+    container_report: bool = setting("yes", boolean, "Include containers in the report.")
+    object_report: bool = setting("yes", boolean, "Include objects in the report.")
+    dump_json: bool = setting("no", boolean, "Print the report as JSON.")
+    endpoint_type: str = setting(
+        "publicURL", text, "A Keystone option, accepted for compatibility with Swift.", advanced=True
+    )
     keystone_api_insecure: bool = setting("no", boolean, "Do not check the proxy's certificate.", advanced=True)
 
 

@@ -27,18 +27,24 @@ class DriveAuditSettings(Settings):
 
     WILDCARDS: ClassVar[tuple[str, ...]] = (PATTERN_PREFIX,)
 
-    device_dir: str = setting("/srv/node", text, "Where the disks are mounted: one directory per device.")
-    minutes: int = setting("60", number(1), "How far back in the log to look.")
-    error_limit: int = setting("1", number(1), "Errors in that time that make a disk a failed one.")
-    recon_cache_path: str = setting("/var/cache/swift", text, "Where the number of errors is left for objstore-recon.")
-    unmount_failed_device: bool = setting("yes", boolean, "Unmount a failed disk; no: only report it.")
-    log_file_pattern: str = setting("/var/log/kern.*[!.][!g][!z]", text, "The kernel's logs.")
-    log_to_console: bool = setting("no", boolean, "Accepted for Swift's sake: it says what it finds.", advanced=True)
-    log_max_line_length: int = setting("0", number(0), "Accepted for Swift's sake.", advanced=True)
-    log_name: str = setting("drive-audit", text, "Accepted for Swift's sake.", advanced=True)
-    log_facility: str = setting("LOG_LOCAL0", text, "Accepted for Swift's sake.", advanced=True)
-    log_level: str = setting("INFO", text, "Accepted for Swift's sake.", advanced=True)
-    log_address: str = setting("/dev/log", text, "Accepted for Swift's sake.", advanced=True)
+    device_dir: str = setting("/srv/node", text, "The directory under which the drives are mounted.")
+    minutes: int = setting("60", number(1), "How many minutes of the log are searched.")
+    error_limit: int = setting("1", number(1), "The number of errors in that period at which a drive has failed.")
+    recon_cache_path: str = setting(
+        "/var/cache/swift", text, "The directory in which error counts are stored for objstore-recon."
+    )
+    unmount_failed_device: bool = setting("yes", boolean, "Unmount a failed drive. With no, it is only reported.")
+    log_file_pattern: str = setting(
+        "/var/log/kern.*[!.][!g][!z]", text, "A pattern that matches the kernel's log files."
+    )
+    log_to_console: bool = setting(
+        "no", boolean, "Accepted for compatibility with Swift. Findings are always printed.", advanced=True
+    )
+    log_max_line_length: int = setting("0", number(0), "Accepted for compatibility with Swift.", advanced=True)
+    log_name: str = setting("drive-audit", text, "Accepted for compatibility with Swift.", advanced=True)
+    log_facility: str = setting("LOG_LOCAL0", text, "Accepted for compatibility with Swift.", advanced=True)
+    log_level: str = setting("INFO", text, "Accepted for compatibility with Swift.", advanced=True)
+    log_address: str = setting("/dev/log", text, "Accepted for compatibility with Swift.", advanced=True)
 
 
 def load_drive_audit(path: Path) -> tuple[DriveAuditSettings, tuple[re.Pattern[str], ...]]:
@@ -66,7 +72,7 @@ def _patterns(extra: Mapping[str, str]) -> tuple[tuple[re.Pattern[str], ...], li
             bad.append((key, f"a regular expression ({error})"))
             continue
         if pattern.groups != 1:
-            bad.append((key, "one group in it, which is the disk's name"))
+            bad.append((key, "exactly one group, which captures the drive's name"))
         else:
             found.append(pattern)
     return tuple(found) or tuple(map(re.compile, DEFAULT_PATTERNS)), bad

@@ -105,9 +105,7 @@ def _scan(file: Path, encoding: str) -> tuple[dict[str, dict[str, Entry]], list[
     try:
         text = decoded(file.read_bytes(), encoding)
     except OSError as error:
-        raise ConfigError(
-            [ConfigProblem(str(file), "", "", "", "a file that can be read", error.strerror or "")]
-        ) from None
+        raise ConfigError([ConfigProblem(str(file), "", "", "", "a readable file", error.strerror or "")]) from None
     except NotThisText as error:
         raise ConfigError([ConfigProblem(f"{file}:{error.line}", "", "", "", "plain text", str(error))]) from None
     sections: dict[str, dict[str, Entry]] = {}
@@ -142,5 +140,10 @@ def _entry(key: str, value: str, file: Path, line: int) -> Entry:
 
 def _twice(entry: Entry, section: str, first_line: int) -> ConfigProblem:
     return ConfigProblem(
-        f"{entry.file}:{entry.line}", section, entry.key, entry.value, "a key once", f"first on line {first_line}"
+        f"{entry.file}:{entry.line}",
+        section,
+        entry.key,
+        entry.value,
+        "each key only once",
+        f"first on line {first_line}",
     )

@@ -41,20 +41,21 @@ class PrioritySettings(Settings):
     nice_priority: int | None = setting(
         "",
         _maybe(-20, 19),
-        "Niceness; below 0 needs root. Empty: as it was started, daemons at least 5. Daemons that share a process (in "
-        "objstore up) are as nice as the least nice of them.",
+        "The niceness. Values below 0 need root. If empty, a server keeps its inherited value and a daemon uses at "
+        "least 5. Daemons that share a process (under objstore up) use the lowest of their values.",
         advanced=True,
     )
     ionice_class: int | None = setting(
         "",
         Kind(_io_class, "one of " + ", ".join(IO_CLASSES) + ", or nothing"),
-        "IOPRIO_CLASS_RT, IOPRIO_CLASS_BE or IOPRIO_CLASS_IDLE, for I/O schedulers that know of it. Empty: as it was "
-        "started, daemons IOPRIO_CLASS_BE.",
+        "IOPRIO_CLASS_RT, IOPRIO_CLASS_BE or IOPRIO_CLASS_IDLE, for I/O schedulers that support classes. If empty, a "
+        "server keeps its inherited class and a daemon uses IOPRIO_CLASS_BE.",
         advanced=True,
     )
     ionice_priority: int | None = setting(
         "",
         _maybe(0, 7),
-        "Priority within ionice_class, 0 the highest; not with IOPRIO_CLASS_IDLE. Daemons: 6.",
+        "The priority within ionice_class, where 0 is the highest. It does not apply to IOPRIO_CLASS_IDLE. Daemons "
+        "default to 6.",
         advanced=True,
     )

@@ -210,7 +210,7 @@ def _unused(ini: IniFile, section: str, settings_class: type[Settings]) -> Itera
     known = settings_class.keys()
     for key, entry in ini.entries(section).items():
         if key in known and not known[key].metadata["is_used"]:
-            yield f"{_place(entry)}: [{section}] {key} is read and not used: {known[key].metadata['doc']}"
+            yield f"{_place(entry)}: [{section}] {key} is accepted but not used: {known[key].metadata['doc']}"
 
 
 def _default_names(classes: Iterable[type[Settings]]) -> frozenset[str]:
@@ -230,14 +230,16 @@ def _section_names(ini: IniFile, known: Sequence[str]) -> Iterator[ConfigProblem
 def _in_other_case(key: str, entries: Mapping[str, Entry]) -> str:
     """Returns a hint if a missing key is present with different capitalization."""
     found = next((entry for name, entry in entries.items() if name.lower() == key), None)
-    return f"line {found.line} has {found.key!r}: upper and lower case differ" if found is not None else ""
+    return f"line {found.line} has {found.key!r}; names are case-sensitive" if found is not None else ""
 
 
 def _literal(ini: IniFile) -> Iterator[str]:
     """Yields a note for each value that contains quotation marks or a comment, which other formats would strip."""
     for section, entries in {DEFAULT: ini.defaults, **ini.sections}.items():
         for entry in entries.values():
-            what = "its quotation marks" if is_quoted(entry.value) else "what follows #" if " #" in entry.value else ""
+            what = (
+                "its quotation marks" if is_quoted(entry.value) else "the text after #" if " #" in entry.value else ""
+            )
             if what:
                 yield f"{_place(entry)}: [{section}] {entry.key}: the value includes {what}"
 

@@ -29,14 +29,14 @@ _HEAD = """\
 # Generated from the settings classes (python -m objstore.config.sample etc); every key is shown with its default.
 """
 _TITLES = {
-    "proxy-server": "The proxy server: what clients talk to.",
+    "proxy-server": "The proxy server, to which clients connect.",
     "account-server": "The account server of a storage node.",
     "container-server": "The container server of a storage node.",
     "object-server": "The object server of a storage node.",
-    "console": "The browser console: pages for people, and what administrators ask of the cluster.",
-    "dispersion": "What objstore-dispersion-populate and objstore-dispersion-report need.",
-    "drive-audit": "What objstore-drive-audit looks for in the kernel's log.",
-    "swift": "swift.conf: what all servers of a cluster share. The same file on every machine. Read as latin-1.",
+    "console": "The browser console, which serves its pages and the administration API.",
+    "dispersion": "Settings of objstore-dispersion-populate and objstore-dispersion-report.",
+    "drive-audit": "Settings of objstore-drive-audit, which searches the kernel log for drive errors.",
+    "swift": "swift.conf: settings that all servers share. The file is the same on every node, and is read as Latin-1.",
 }
 _USERS = """
 # user_<account>_<user> = <key> [group ...]
@@ -63,7 +63,7 @@ def _server(name: str, factories: Factories) -> str:
     parts.append(f"[pipeline:main]\npipeline = {' '.join(default_pipeline(app))}\n")
     parts.append(_paste_section(f"app:{name}", app, factories.settings_class(APP_GROUP, app)))
     parts += [_filter(each, factories) for each in filters if each.is_default]
-    parts.append("# Filters that do nothing until the pipeline names them.\n")
+    parts.append("# The following filters have no effect until they are added to the pipeline.\n")
     parts += [_filter(each, factories) for each in filters if not each.is_default]
     for daemon in factories.names(DAEMON_GROUP):
         if daemon.partition("-")[0] == app:
@@ -109,7 +109,7 @@ def _section(
     text += _keys(item for item in fields if not item.metadata["advanced"])
     advanced = [item for item in fields if item.metadata["advanced"]]
     if advanced:
-        text += ["", "# Seldom changed:", *_keys(iter(advanced))]
+        text += ["", "# Advanced settings:", *_keys(iter(advanced))]
     return "\n".join(text) + "\n"
 
 

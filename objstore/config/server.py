@@ -73,47 +73,50 @@ class ServerSettings(PrioritySettings, StatsdSettings):
 
     bind_ip: str = setting("0.0.0.0", text, "The address to listen on.")
     bind_port: int = setting(
-        "0", number(0, 65535), "The port; 0: 8080 for a proxy, 8090 console, 6200 object, 6201 container, 6202 account."
+        "0",
+        number(0, 65535),
+        "The port to listen on. 0 selects the default: 8080 proxy, 8090 console, 6200 object, 6201 container, 6202 "
+        "account.",
     )
-    workers: int = setting("auto", workers, "Processes that share the port; auto: one per CPU core.")
-    swift_dir: str = setting("/etc/swift", text, "Where swift.conf and the rings are.")
-    user: str = setting("", text, "The user to become after listening, when started as root.")
+    workers: int = setting("auto", workers, "The number of worker processes. auto starts one per CPU core.")
+    swift_dir: str = setting("/etc/swift", text, "The directory of swift.conf and the rings.")
+    user: str = setting("", text, "The user to switch to after binding the port, when started as root.")
     devices: str = setting(
-        "/srv/node", text, "Storage servers: the directory in which each device has its directory or mount point."
+        "/srv/node", text, "Storage servers: the parent directory of the drives' directories or mount points."
     )
-    mount_check: bool = setting("yes", boolean, "Storage servers: refuse a device that is not a mount point.")
+    mount_check: bool = setting("yes", boolean, "Storage servers: refuse a drive that is not a mount point.")
     drive_timeout: float = setting(
         "8",
         decimal(1),
-        "Storage servers and daemons: seconds for which a drive may not respond before it is taken out of service "
-        "(507); a quarter of that while the node's other drives respond quickly. It comes back by itself.",
+        "Storage servers and daemons: the seconds after which an unresponsive drive is taken out of service (507), "
+        "or a quarter of that while the node's other drives respond quickly. The drive returns automatically.",
     )
     recon_cache_path: str = setting(
         "/var/cache/swift",
         text,
-        "Storage servers: the directory in which daemons leave their results for recon and `objstore status`.",
+        "Storage servers: the directory in which daemons store their results for recon and `objstore status`.",
     )
     admit: str = setting(
         ADMIT_ALL,
         choice(ADMIT_ALL, "rings"),
-        "Storage servers: who may connect. rings: addresses in the rings, this machine's own and admit_hosts; all: "
-        "everybody who reaches the port, which must then be guarded by other means.",
+        "Storage servers: which clients may connect. rings allows the addresses in the rings, this machine's own and "
+        "admit_hosts. all allows any client, so the port must be protected by other means.",
     )
     admit_hosts: tuple[Network, ...] = setting(
-        "", networks, "With admit = rings: proxies outside the rings, addresses or networks."
+        "", networks, "With admit = rings: the addresses or networks of proxies that are in no ring."
     )
-    cert_file: str = setting("", text, "TLS certificate (chain) in PEM; needs key_file.")
+    cert_file: str = setting("", text, "The TLS certificate (chain) in PEM. It requires key_file.")
     key_file: str = setting("", text, "The private key of cert_file.")
     log_level: str = setting(
         "INFO", choice("debug", "info", "warning", "error", "critical"), "The least severe level that is logged."
     )
-    log_file: str = setting("", text, "The log file, rotated by size; empty: standard error.")
+    log_file: str = setting("", text, "The log file, which is rotated by size. If empty, logs go to standard error.")
     client_timeout: float = setting("60", decimal(0.001), "Seconds to wait for a client's next bytes.")
     client_min_rate: float = setting(
         "0",
         decimal(0),
-        "The slowest upload, in bytes a second: a slower client gets 408 once the server has waited for it for "
-        "client_timeout in all; 0: no such limit.",
+        "The minimum upload rate, in bytes per second. A slower client gets 408 once the server has waited "
+        "client_timeout for it in total. 0 disables the limit.",
         advanced=True,
     )
     trusted_gateways: tuple[Network, ...] = setting(
@@ -125,16 +128,25 @@ class ServerSettings(PrioritySettings, StatsdSettings):
     require_proxy_protocol: bool = setting(
         "false",
         boolean,
-        "Every connection begins with a PROXY line (version 1), by which a load balancer names the client.",
+        "Require every connection to begin with a PROXY line (version 1), in which a load balancer gives the "
+        "client's address.",
         advanced=True,
     )
     max_clients: int = setting(
-        "16384", number(1), "Connections that one worker holds at once, idle ones included.", advanced=True
+        "16384", number(1), "The maximum number of connections per worker, including idle ones.", advanced=True
     )
     keepalive_timeout: float = setting(
-        "60", decimal(0), "Seconds an idle connection is kept open; 0: closed after each answer.", advanced=True
+        "60",
+        decimal(0),
+        "Seconds for which an idle connection stays open. 0 closes it after each response.",
+        advanced=True,
     )
-    backlog: int = setting("4096", number(1), "Connections that may wait to be accepted.", advanced=True)
+    backlog: int = setting(
+        "4096", number(1), "The maximum number of connections waiting to be accepted.", advanced=True
+    )
     graceful_timeout: float = setting(
-        "30", decimal(0), "Seconds that requests in progress have to end when a worker is replaced.", advanced=True
+        "30",
+        decimal(0),
+        "Seconds that requests in progress are given to finish when a worker is replaced.",
+        advanced=True,
     )

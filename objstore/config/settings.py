@@ -111,7 +111,7 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     """Returns a hint that suggests the closest known name, or "" if none is similar."""
     by_lower = {each.lower(): each for each in known}
     if name.lower() in by_lower:
-        return f"did you mean {by_lower[name.lower()]!r}? Upper and lower case differ"
+        return f"did you mean {by_lower[name.lower()]!r}? Names are case-sensitive"
     near = difflib.get_close_matches(name.lower(), by_lower, n=1, cutoff=0.7)
     return f"did you mean {by_lower[near[0]]!r}?" if near else ""
 

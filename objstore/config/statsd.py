@@ -13,26 +13,28 @@ from objstore.config.settings import Kind, Settings, decimal, number, setting, t
 
 def _prefix(value: str) -> str:
     if any(each in ":|@#\n " for each in value):
-        raise ValueError("StatsD gives : | @ # and blanks a meaning")
+        raise ValueError("the characters : | @ # and spaces are reserved in StatsD")
     return value.strip(".")
 
 
-metric_prefix = Kind(_prefix, "a name for the beginning of every metric")
+metric_prefix = Kind(_prefix, "a prefix for metric names")
 
 
 @dataclass(frozen=True)
 class StatsdSettings(Settings):
-    log_statsd_host: str = setting("", text, "A StatsD server, by UDP; empty: nothing is sent.", advanced=True)
+    log_statsd_host: str = setting(
+        "", text, "The host of a StatsD server (UDP). If empty, no metrics are sent.", advanced=True
+    )
     log_statsd_port: int = setting("8125", number(1, 65535), "The StatsD server's UDP port.", advanced=True)
     log_statsd_default_sample_rate: float = setting(
         "1.0",
         decimal(0, 1),
-        "Share of events that are sent; StatsD is told it, and scales them up again.",
+        "The fraction of events that are sent. StatsD receives the rate and scales the counts back up.",
         advanced=True,
     )
     log_statsd_sample_rate_factor: float = setting(
-        "1.0", decimal(0, 1), "Factor on the sample rate, for the processes of this file alone.", advanced=True
+        "1.0", decimal(0, 1), "A factor applied to the sample rate, for this file's processes only.", advanced=True
     )
     log_statsd_metric_prefix: str = setting(
-        "", metric_prefix, "Prefix of every metric's name, such as the name of this machine.", advanced=True
+        "", metric_prefix, "A prefix for every metric name, such as this node's name.", advanced=True
     )

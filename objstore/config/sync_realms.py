@@ -80,7 +80,7 @@ class LiveRealms:
         try:
             self._realms = load_realms(self._path)
         except ConfigError as error:
-            _log.error("%s: left as it was: %s", self._path, error)
+            _log.error("%s: keeping the previous realms: %s", self._path, error)
 
     def _read_signature(self) -> tuple[int, ...] | None:
         try:

@@ -23,7 +23,7 @@ _DIRECTORY = "/var/lib/objstore"
 """The directory that `objstore join` is given on such a node."""
 _SERVER_STOP_S = 60
 _DAEMON_STOP_S = 10
-_HEAD = "# Generated (python -m objstore.config.units etc/systemd): put changes into a drop-in (systemctl edit).\n"
+_HEAD = "# Generated (python -m objstore.config.units etc/systemd). Put changes in a drop-in (systemctl edit).\n"
 
 _SERVICE = """\
 [Unit]
@@ -40,11 +40,11 @@ User=swift
 Group=swift
 Restart=on-failure
 RestartSec=2
-# A configuration that cannot be used does not get better by trying again.
+# Do not restart after a configuration error, because it would fail again.
 RestartPreventExitStatus=78
-# The loop that does the work says that it turns; a process that hangs is started anew.
+# The event loop sends the watchdog notifications, so a hung process is restarted.
 WatchdogSec=60
-# First the main process: it gives the others the time that they need. Only then everything may be killed.
+# Signal only the main process, which shuts down its workers gracefully. Any that remain are then killed.
 KillMode=mixed
 TimeoutStopSec={stop_s}
 LimitNOFILE=1048576
@@ -66,12 +66,12 @@ RestrictSUIDSGID=yes
 RestrictNamespaces=yes
 RestrictRealtime=yes
 LockPersonality=yes
-# AF_NETLINK: how a process finds the addresses of its machine, and so its own devices in the rings.
+# A process needs AF_NETLINK to find the local addresses, which identify its drives in the rings.
 RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
 SystemCallArchitectures=native
 SystemCallFilter=@system-service
 SystemCallErrorNumber=EPERM
-# Not MemoryDenyWriteExecute: libffi makes its closures in memory that is both.
+# MemoryDenyWriteExecute is not set, because libffi needs writable and executable memory for its closures.
 UMask=0027
 
 [Install]
@@ -84,25 +84,25 @@ cache in it. That must happen first, because ReadWritePaths= skips paths that do
 waited for."""
 
 _BACKGROUND = """\
-# Background work gives way to requests.
+# Background work has a lower priority than requests.
 Nice=5
 IOSchedulingClass=best-effort
 IOSchedulingPriority=6
 """
 
 _WRITABLE_PATHS = """\
-# Room to write: the disks, the recon cache, and nothing else. A log_file needs a ReadWritePaths= of its own.
+# Only the drives and the recon cache are writable. A log_file needs its own ReadWritePaths= line.
 ReadWritePaths=-/srv/node -{directory}/cache
 CacheDirectory=swift"""
 
 _AGENT_WRITABLE_PATHS = """\
-# Room to write: the node's directory, which belongs to the user then, and the disks, for drives that are to join.
+# The agent writes to the node's directory, which systemd gives to the service user, and to drives that it prepares.
 ReadWritePaths=-/srv/node
 StateDirectory=objstore"""
 
 _TARGET = """\
-# systemctl start objstore-node.target    a storage node: its three servers, all its daemons, and where `objstore join`
-#                                         made it a node of a cluster, its agent
+# `systemctl start objstore-node.target` starts a storage node: its three servers, all its daemons and, if it was set
+# up with `objstore join`, its agent.
 [Unit]
 Description=objstore storage node
 {wants}

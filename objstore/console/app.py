@@ -97,7 +97,7 @@ class ConsoleApp:
             else [route_method for route_method, each in (*ROUTES, *ADMINISTRATION) if each == path]
         )
         if not allowed:
-            return _error_response(HTTPStatus.NOT_FOUND, "there is no such page")
+            return _error_response(HTTPStatus.NOT_FOUND, "page not found")
         if method not in allowed:
             refusal = _error_response(HTTPStatus.METHOD_NOT_ALLOWED, f"expected {', '.join(allowed)}")
             refusal.headers["allow"] = ", ".join(allowed)
@@ -113,7 +113,7 @@ class ConsoleApp:
 
     def log_in(self, request: Request) -> Response:
         if self._keystone is None:
-            return _error_response(HTTPStatus.NOT_FOUND, "users of this cluster log in at its proxy")
+            return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
         try:
             return _json(self._keystone.log_in(Fields.parse(_body(request), "body")))
         except Refused as error:
@@ -128,11 +128,16 @@ class ConsoleApp:
     def _administer(self, request: Request, handler: Callable[[Asked], object], name: str) -> Response:
         caller = self._callers.who(request.environ)
         if caller.status != HTTPStatus.OK:
-            return _error_response(caller.status, "expected the token of a user in X-Auth-Token")
+            return _error_response(caller.status, "expected a valid token in X-Auth-Token")
         if not caller.is_administrator:
-            return _error_response(HTTPStatus.FORBIDDEN, "only who administers all accounts may see the cluster")
+            return _error_response(
+                HTTPStatus.FORBIDDEN, "only a cluster administrator (reseller admin) may access the cluster"
+            )
         if self._directory is None:
-            return _error_response(HTTPStatus.NOT_FOUND, "this console has no cluster_directory in its file")
+            return _error_response(
+                HTTPStatus.NOT_FOUND,
+                "administration is disabled, because cluster_directory is not set in this console's file",
+            )
         admin_request = Asked(self._directory, caller.name, self._pace, name, _body(request))
         try:
             # Run in a native thread, because drives and other nodes may stall.
@@ -204,7 +209,7 @@ def _error(error: Exception, request: Request) -> Response:
     if status is not None:
         return _error_response(status, str(error))
     _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
-    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; the console's log says more")
+    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; see the console's log")
 
 
 @reads(ConsoleSettings)

@@ -65,6 +65,6 @@ def requests(asked: Asked) -> Mapping[str, Any]:
     minutes."""
     step = int(asked.name) if asked.name.isascii() and asked.name.isdigit() else STEP if not asked.name else 0
     if not step or step % STEP or MINUTES % step:
-        raise BadFields(f"expected a multiple of {STEP} minutes, by which a day can be divided")
+        raise BadFields(f"expected a multiple of {STEP} minutes that divides a day evenly")
     spans, problems = cluster_day(asked.directory, time.time(), step)
-    return {"spans": spans, "notes": [f"Without {name}: {problem}" for name, problem in problems.items()]}
+    return {"spans": spans, "notes": [f"Node {name} is not included: {problem}" for name, problem in problems.items()]}

@@ -39,4 +39,4 @@ def _url(text: str) -> str:
     return text.rstrip("/")
 
 
-url = Kind(_url, "http:// or https:// with a host, and a port where it needs one")
+url = Kind(_url, "an http:// or https:// URL with a host and an optional port")

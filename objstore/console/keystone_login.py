@@ -53,7 +53,7 @@ class KeystoneLogin:
         try:
             response = self._outgoing.request(request.method, request.url, request.headers.items(), request.body)
             if response.status == HTTPStatus.UNAUTHORIZED:
-                raise Refused(response.status, "This user, password and project do not fit together.")
+                raise Refused(response.status, "Incorrect user, password or project.")
             storage = login.storage(Answer(response.status, response.headers, response.body))
         except (ServiceError, ClientError) as error:
             raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None

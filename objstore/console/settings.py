@@ -14,14 +14,16 @@ class ConsoleSettings(Settings):
     setting. `objstore up` does this automatically when it runs both servers."""
 
     proxy_conf: str = setting(
-        "", text, "The file of the proxy that pages talk to; empty: proxy-server.conf in swift_dir."
+        "",
+        text,
+        "The configuration file of the proxy that the pages use. If empty, it is proxy-server.conf in swift_dir.",
     )
     cluster_directory: str = setting(
-        "", text, "The directory of `objstore up` whose state administrators see; empty: they see none."
+        "", text, "The directory of `objstore up` that administrators manage. If empty, administration is disabled."
     )
     storage_endpoint: str = setting(
         "",
         url,
-        "The proxy's address as browsers reach it, such as https://storage.example.com; empty: the host by which a "
-        "page was opened, with the port that proxy_conf names.",
+        "The proxy's address as browsers reach it, such as https://storage.example.com. If empty, it is the page's "
+        "own host with the port from proxy_conf.",
     )

@@ -90,7 +90,9 @@ def _users(request: Asked) -> Users:
 def _check_other(request: Asked) -> None:
     """Prevents administrators from removing their own administrative rights, which they could not restore."""
     if request.name == request.author:
-        raise Refused(HTTPStatus.CONFLICT, f"you are logged in as {request.name}: have another administrator do that")
+        raise Refused(
+            HTTPStatus.CONFLICT, f"you are logged in as {request.name}; ask another administrator to make this change"
+        )
 
 
 def _key(fields: Fields) -> str:
@@ -103,5 +105,5 @@ def _groups(fields: Fields) -> tuple[str, ...]:
     if not isinstance(groups, list) or len(groups) > _GROUPS_MAX or not all(isinstance(each, str) for each in groups):
         raise BadFields(f"groups: expected a list of at most {_GROUPS_MAX} names")
     if not all(groups):
-        raise UserError("a group has a name")
+        raise UserError("a group name must not be empty")
     return tuple(dict.fromkeys(groups))

@@ -133,7 +133,9 @@ def goes_on_without_the_drive(machine):
     until(lambda: use_everything(machine) or BAD in out_of_service(machine), "the drive is out of service")
     report = status(machine)
     assert report["verdict"] == "DEGRADED"
-    assert [text for text in problems(report) if f"{machine.name} {BAD}: out of service" in text], report["reasons"]
+    assert [text for text in problems(report) if f"drive {machine.name}/{BAD} is out of service" in text], report[
+        "reasons"
+    ]
     use_everything(machine)
     missed = object_on(machine, BAD)
     usage = json.loads(machine.ask("GET", "/recon/diskusage", address=server(machine, "object")).body)

@@ -31,7 +31,7 @@ def test_the_verdict_follows_the_nodes_that_answer(cluster):
     cluster.kill_node("n2")
     code, found = status(cluster)
     assert (code, found["verdict"]) == (3, "DEGRADED")
-    assert "object ring: 64 partitions of which 2 of 3 copies answer" in copies(found)
+    assert "object ring: 64 partitions with 2 of 3 replicas available" in copies(found)
     cluster.kill_node("n3")
     code, found = status(cluster)
     assert (code, found["verdict"]) == (1, "DATA AT RISK")

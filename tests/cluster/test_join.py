@@ -152,4 +152,4 @@ def test_the_steps_of_a_drain_follow_by_themselves_as_the_replicators_get_on(mac
     for number in range(30):
         assert third.request("GET", f"/c/{number}")[2] == b"%d" % number
     facts = first.client.facts()
-    assert facts.steps in ("", "the next step follows now") or "not yet" in facts.steps
+    assert facts.steps in ("", "the next step follows now") or "waiting for" in facts.steps

@@ -92,7 +92,7 @@ def test_who_is_not_let_in_gets_one_line(cluster, run):
     as_owner = {"ST_USER": "photos:owner", "ST_KEY": "k"}
     until(lambda: "not let in" not in run("user", "list", "DIR", environ=as_owner)[2], "the proxy knows the user")
     for environ, code, text in (
-        (as_owner, 1, "only who administers all accounts"),
+        (as_owner, 1, "only a cluster administrator"),
         ({**as_owner, "ST_KEY": "wrong"}, 1, "user photos:owner is not let in (answered 401)"),
         ({"ST_USER": "photos:owner"}, 2, "set ST_KEY"),
     ):

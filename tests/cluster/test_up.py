@@ -304,7 +304,7 @@ def test_tls_by_cert_file_and_key_file(cluster, tmp_path):
 def test_a_certificate_that_is_not_there_is_a_problem(cluster):
     cluster.configure("DEFAULT", "cert_file", "/nowhere.pem")
     lines = start_fails(cluster)
-    assert "cert_file = '/nowhere.pem': expected a PEM file that is there" in lines[0]
+    assert "cert_file = '/nowhere.pem': expected an existing PEM file" in lines[0]
     assert "key_file = '': expected a file, because cert_file is set" in "\n".join(lines)
 
 

@@ -64,11 +64,11 @@ def test_what_others_say_of_others_is_not_repeated(directory):
 def test_copies_that_are_missing_on_two_machines_are_counted_together(directory):
     devices = [device for device in load(directory.etc / "object.ring.gz").devices if device is not None]
     first, second = ([{"ip": device.ip, "port": device.port, "drive": device.device}] for device in devices[:2])
-    alone = reason("copies", "", "object ring: 16 partitions of which 2 of 3 copies answer")
+    alone = reason("copies", "", "object ring: 16 partitions with 2 of 3 replicas available")
     found = put_together(
         directory, report("n1", alone, lost=first), others(n2=report("n2", alone, lost=second), n3=report("n3"))
     )
-    assert [each["text"] for each in found["reasons"]] == ["object ring: 16 partitions of which 1 of 3 copies answer"]
+    assert [each["text"] for each in found["reasons"]] == ["object ring: 16 partitions with 1 of 3 replicas available"]
     assert found["verdict"] == "DATA AT RISK"
 
 

@@ -113,7 +113,7 @@ def test_a_directory_that_cannot_be_written_is_one_line(tmp_path):
     (tmp_path / "file").touch()
     code, _, error = objstore("init", tmp_path / "file" / "c", "--port", 0)
     assert (code, error.count("\n")) == (78, 1)
-    assert "not a directory that can be written" in error
+    assert "not a writable directory" in error
 
 
 @pytest.mark.skipif(os.geteuid() != 0 or not os.path.isdir("/sys/kernel"), reason="needs a file system without xattrs")
@@ -127,7 +127,7 @@ def test_a_taken_port_is_said_at_init(tmp_path):
         port = sock.getsockname()[1]
         code, _, error = objstore("init", tmp_path / "c", "--port", port)
     assert code == 78
-    assert f"--port {port}: somebody else listens on 127.0.0.1:{port}" in error
+    assert f"--port {port}: 127.0.0.1:{port} is in use" in error
 
 
 def test_policies_have_rings_of_their_own(tmp_path):
@@ -170,7 +170,7 @@ def test_two_servers_of_one_port_are_a_problem(directory):
     (directory / "etc" / "n2" / "object-server.conf").write_text(first)
     code, _, error = objstore("config", "check", directory)
     assert code == 78
-    assert "expected a port of its own" in error
+    assert "expected a unique port" in error
 
 
 def test_users_are_listed_without_keys(directory):

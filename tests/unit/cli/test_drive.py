@@ -96,7 +96,7 @@ def test_a_drive_is_drained_and_then_removed_when_its_disk_is_empty(root):
     assert (code, "drain it first" in output) == (1, True)
     done("drive", "drain", root, "n2", "d1", "--yes")
     code, output, _ = objstore("drive", "remove", root, "n2", "d1", "--yes")
-    assert (code, "1 partitions on disk that replicators have not moved yet" in output) == (1, True)
+    assert (code, "1 partitions on disk that the replicators have not moved yet" in output) == (1, True)
     left.rmdir()
     done("drive", "remove", root, "n2", "d1", "--yes")
     assert (2, "d1") not in drives(root)
@@ -106,7 +106,7 @@ def test_a_drive_nobody_can_look_at_is_removed_only_as_lost(root):
     done("drive", "drain", root, "n2", "d1", "--yes")
     (root / "nodes" / "n2" / "d1").rmdir()
     code, output, _ = objstore("drive", "remove", root, "n2", "d1", "--yes")
-    assert (code, "nobody has looked" in output) == (1, True)
+    assert (code, "cannot verify that" in output) == (1, True)
     done("drive", "remove", root, "n2", "d1", "--lost", "--yes")
 
 
@@ -122,7 +122,7 @@ def test_a_drive_with_data_of_earlier_days_joins_only_when_asked_to(root, words)
     (root / "nodes" / "n2" / "d2" / "objects" / "7").mkdir(parents=True)
     action, *rest = words
     code, _, error = objstore("drive", action, root, *rest, "--yes")
-    assert (code, "deleted objects may come back" in error) == (1, True)
+    assert (code, "could bring back deleted objects" in error) == (1, True)
     assert (2, "d2") not in drives(root)
     done("drive", action, root, *rest, "--yes", "--keep-data")
     assert (2, "d2") in drives(root)
@@ -142,7 +142,7 @@ def test_what_must_wait_goes_on_with_continue(root):
     done("drive", "add", root, "n2", "d2", "--yes")
     output = done("drive", "drain", root, "n1", "d1", "--yes")
     assert "step 1 of 2" in output and f"objstore ring pause {root}" in output
-    assert "not yet: n1, n2, n3, n4" in done("ring", "status", root)
+    assert "waiting for: n1, n2, n3, n4" in done("ring", "status", root)
     assert all(ring["draining"] for ring in json.loads(done("ring", "status", root, "--json"))["rings"])
     for ring in ("account", "container", "object", "object-1"):
         assert ring_builder([str(root / "etc" / f"{ring}.builder"), "pretend_min_part_hours_passed"]) == 0

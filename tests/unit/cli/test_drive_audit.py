@@ -112,8 +112,8 @@ def test_a_dry_run_leaves_no_trace(conf):
         ("error_limt = 1", "did you mean 'error_limit'?"),
         ("error_limit = 0", "a whole number, 1 or more"),
         ("regex_pattern_1 = (", "a regular expression"),
-        ("regex_pattern_1 = error", "one group in it"),
-        (r"regex_pattern_1 = (\w+).*(\w+)", "one group in it"),
+        ("regex_pattern_1 = error", "exactly one group"),
+        (r"regex_pattern_1 = (\w+).*(\w+)", "exactly one group"),
     ],
 )
 def test_a_file_that_cannot_be_used_is_said(conf, line, expected):

@@ -56,7 +56,7 @@ def test_a_drive_of_another_node_with_data_is_refused_by_that_node(nodes):
     (home(second, 2) / "d2" / "objects" / "7").mkdir(parents=True)
     before = drives(second)
     code, _, error = run(third, "drive", "add", "n2", "d2", "--yes")
-    assert (code, "deleted objects may come back" in error) == (1, True)
+    assert (code, "could bring back deleted objects" in error) == (1, True)
     assert drives(second) == before
     assert run(third, "drive", "add", "n2", "d2", "--yes", "--keep-data")[0] == 0
 
@@ -92,7 +92,7 @@ def test_a_drained_drive_of_another_node_leaves_when_that_node_has_counted_nothi
     left.mkdir(parents=True)
     held = sum(row.count(_id(first, "d2")) for row in load(first.etc / "object.ring.gz").rows)
     code, output, _ = run(third, "drive", "remove", "n2", "d2", "--yes")
-    text = "drain it first" if held else "1 partitions on disk that replicators have not moved yet"
+    text = "drain it first" if held else "1 partitions on disk that the replicators have not moved yet"
     assert (code, text in output) == (1, True)
     assert run.blocking(lambda: look(third, "n2", ["d2"])).left == 1
     left.rmdir()
@@ -150,8 +150,8 @@ def test_weights_follow_the_way_of_the_cluster(nodes):
 
 def test_calls_that_hang_at_a_disk_leave_the_agent_its_threads(nodes):
     _, second, third, run = nodes
-    with second.agent._drive_access(), second.agent._at_disks():
+    with second.agent._drive_access(), second.agent._drive_access():
         code, _, error = run(third, "drive", "add", "n2", "d2", "--yes")
-        assert (code, "a disk may hang; try again" in error) == (1, True)
+        assert (code, "one may be hung; try again" in error) == (1, True)
     assert not (home(second, 2) / "d2").exists()
     assert run(third, "drive", "add", "n2", "d2", "--plan")[0] == 0

@@ -49,7 +49,7 @@ def test_a_cluster_of_one_node_passes_its_checks_and_says_when_it_is_not_running
     ("arguments", "reason"),
     [
         (["--zone", "z 1"], "zone 'z 1': expected 1 to 32 letters, digits and any of ._-"),
-        (["--ip", "192.0.2.1"], "no address of this machine; give another with --ip or --agent-port"),
+        (["--ip", "192.0.2.1"], "does not belong to this machine; choose another with --ip or --agent-port"),
         (["--replicas", "0"], "expected 1 to 100"),
     ],
     ids=["zone", "ip", "replicas"],
@@ -70,8 +70,8 @@ def test_a_zone_without_drives_is_wrong_usage(tmp_path):
     [
         ("10.0.0.1", TOKEN, 2, "'10.0.0.1': expected HOST:PORT"),
         ("10.0.0.1:99999", TOKEN, 2, "expected HOST:PORT"),
-        ("127.0.0.1:6199", "", 2, "--token is no join token"),
-        ("127.0.0.1:6199", TOKEN[:-4], 2, "--token was not copied whole"),
+        ("127.0.0.1:6199", "", 2, "--token is not a join token"),
+        ("127.0.0.1:6199", TOKEN[:-4], 2, "--token is incomplete or damaged"),
         ("127.0.0.1:1", TOKEN, 1, "127.0.0.1:1: Connection refused"),
     ],
     ids=["no port", "no such port", "no token", "half a token", "nobody there"],
@@ -143,7 +143,7 @@ def test_a_ring_that_came_by_hand_to_the_holder_is_said_everywhere_and_not_pushe
         first.round()
         code, output, _ = agents.blocking(objstore, "ring", "status", second.directory.root)
         assert code == 1 and "note: n1: " in output and "was not made from a builder here" in output
-        assert "newer than the holder's" not in output
+        assert "newer than the coordinator's" not in output
         code, output, error = agents.blocking(objstore, "ring", "push", second.directory.root, "--yes")
         assert (code, output) == (1, "") and "nothing was pushed: n1: " in error
         assert second.ring() == before
@@ -156,7 +156,7 @@ def test_a_holder_that_does_not_answer_is_named_with_what_to_do(tmp_path):
         for words in (("drive", "drain", second.directory.root, "n1", "d1"), ("node", "token", second.directory.root)):
             code, _, error = agents.blocking(objstore, *words)
             assert code == 1
-            assert "there n1 holds the ring builders: start it" in error and "objstore node holder DIR --lost" in error
+            assert "that is the ring coordinator, n1; start it" in error and "objstore node holder DIR --lost" in error
 
 
 def test_builders_are_made_anew_on_the_holder_only(tmp_path):
@@ -174,7 +174,7 @@ def test_a_node_that_is_removed_leaves_the_members(tmp_path):
         for zone in ("z2", "z3", "z4"):
             agents.join(zone)
         code, _, error = agents.blocking(objstore, "node", "remove", first.directory.root, "n1", "--lost", "--yes")
-        assert code == 1 and "n1 holds the ring builders; first, on another node: objstore node holder" in error
+        assert code == 1 and "n1 is the ring coordinator; first run this on another node: objstore node holder" in error
         agents.nodes[-1].stop()
         code, output, error = agents.blocking(objstore, "node", "remove", first.directory.root, "n4", "--lost", "--yes")
         assert code == 0, output + error

@@ -64,7 +64,7 @@ def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(node
     assert nodes.draining() > 0
     nodes.settle(1, 2)
     nodes.round()
-    assert "not yet: n3" in nodes.status(2)["steps"]
+    assert "waiting for: n3" in nodes.status(2)["steps"]
     assert "steps: the next step follows when" in nodes.run(3, "ring", "status")[1]
     assert nodes.draining() > 0
     for _ in range(4):
@@ -89,7 +89,7 @@ def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, m
     try:
         nodes.round()
         nodes.round()
-        assert "not yet: n2" in nodes.status(3)["steps"]
+        assert "waiting for: n2" in nodes.status(3)["steps"]
     finally:
         healed.set()
     until(second._converged, "there is evidence again")
@@ -126,7 +126,7 @@ def root(tmp_path):
 
 def test_in_one_directory_steps_are_paused_and_resumed_too_and_nothing_follows_while_it_rests(root):
     text = json.loads(objstore("ring", "status", root, "--json")[1])["steps"]
-    assert "not yet: n1, n2, n3, n4; nothing follows before this runs: objstore up" in text
+    assert "waiting for: n1, n2, n3, n4; nothing follows before this runs: objstore up" in text
     code, output, _ = objstore("ring", "pause", root)
     assert (code, "wait for: objstore ring resume" in output) == (0, True)
     assert "steps: paused" in objstore("ring", "status", root)[1]

@@ -194,7 +194,7 @@ def test_what_a_disk_says_of_itself(tmp_path):
     assert (fact.problem, fact.quarantined, fact.pending, fact.partitions) == ("", 2, 0, 4)
     assert fact.size >= fact.avail > 0
     assert "nothing is mounted at" in disk_fact("n1", device, mount_check=True).problem
-    assert disk_fact("n1", tmp_path / "d2", mount_check=False).problem.startswith("gone")
+    assert disk_fact("n1", tmp_path / "d2", mount_check=False).problem.startswith("missing")
 
 
 def test_many_reasons_are_cut_with_a_hint():

@@ -95,7 +95,7 @@ def test_rpc_signature_is_bound_to_its_method_and_good_once(served):
     headers = request(first, "GET", "/v1/members")
     assert ask(agents, first, "PUT", "/v1/members", headers).status == 403
     assert ask(agents, first, "GET", "/v1/members", headers).status == 200
-    assert "received before" in said(ask(agents, first, "GET", "/v1/members", headers))
+    assert "a replay of an earlier one" in said(ask(agents, first, "GET", "/v1/members", headers))
 
 
 def test_a_signature_for_one_node_is_nothing_to_another(agents, first):
@@ -107,7 +107,7 @@ def test_a_signed_request_with_another_body_is_refused(served):
     agents, first = served
     headers = request(first, "POST", "/v1/holder", b'{"is_lost": true}')
     answer = ask(agents, first, "POST", "/v1/holder", headers, b'{"is_lost": false}')
-    assert (answer.status, said(answer)) == (401, "the body is not the one that was signed")
+    assert (answer.status, said(answer)) == (401, "the body does not match the signed digest")
 
 
 @pytest.mark.parametrize(
@@ -163,7 +163,7 @@ def test_a_right_token_buys_the_secrets_once(agents, first):
 def test_only_the_holder_knows_tokens(agents, first):
     second = agents.join("z2")
     answer = show(agents, second, id="00" * 4, secret="00" * 16)
-    assert answer.status == 409 and "the ring builders are held by n1" in said(answer)
+    assert answer.status == 409 and "the ring coordinator is n1" in said(answer)
 
 
 @pytest.mark.parametrize("fields", [{}, {"id": 1}, {"id": "00" * 4}, {"id": "zz" * 4, "secret": "00" * 16}], ids=str)
@@ -193,7 +193,9 @@ def test_rings_of_an_earlier_term_are_refused(agents, first):
     second.start()
     body = packed(rings, 1)
     answer = ask(agents, second, "PUT", "/v1/rings", request(second, "PUT", "/v1/rings", body), body)
-    assert answer.status == 409 and "rings of term 1 are refused: in term 2, n1 holds them" in said(answer)
+    assert answer.status == 409 and "rings of term 1 are refused, because n1 is the ring coordinator in term 2" in said(
+        answer
+    )
 
 
 def test_nobody_brings_rings_to_the_holder(served):
@@ -219,21 +221,21 @@ def test_rings_that_are_cut_or_flipped_are_refused_and_the_old_stay(agents, firs
 def test_somebody_else_at_the_address_gets_nothing(served):
     agents, first = served
     peer = Peer(first.peer.ip, first.peer.port, "00" * 32)
-    with pytest.raises(WrongCertificate, match="shows another certificate than expected.*nothing was sent"):
+    with pytest.raises(WrongCertificate, match="presented an unexpected certificate.*nothing was sent"):
         agents.blocking(lambda: exchange(peer, "POST", "/v1/join", {}, b"secret", timeout_s=20))
 
 
 def test_a_server_without_tls_is_no_agent(agents):
     with running_server(lambda environ, start: [b""]) as plain:
         peer = Peer(plain.host, plain.port, "00" * 32)
-        with pytest.raises(ChannelError, match="is no agent of a cluster"):
+        with pytest.raises(ChannelError, match="is not a cluster agent"):
             agents.blocking(lambda: exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=20))
 
 
 def test_an_answer_that_is_too_long_is_given_up(served):
     agents, first = served
     headers = request(first, "GET", "/v1/members")
-    with pytest.raises(ChannelError, match="answers more than 10 bytes"):
+    with pytest.raises(ChannelError, match="the response exceeds 10 bytes"):
         ask(agents, first, "GET", "/v1/members", headers, answer_max=10)
 
 
@@ -249,7 +251,7 @@ def test_a_wrong_secret_for_a_real_token_is_counted(agents, first):
     for _ in range(5):
         assert show(agents, first, id=token.id, secret="00" * 16).status == 403
     answer = show(agents, first, id=token.id, secret=token.secret)
-    assert answer.status == 403 and "tried wrongly too often" in said(answer)
+    assert answer.status == 403 and "too many failed attempts" in said(answer)
 
 
 def test_a_token_of_another_cluster_is_for_another_certificate(agents, first):
@@ -267,7 +269,7 @@ def test_a_peer_that_never_answers_is_given_up(agents, first):
     tls = server_context(str(first.etc / "agent.crt"), str(first.etc / "agent.key"))
     with running_server(silent, tls=tls) as running:
         peer = Peer(running.host, running.port, first.peer.fingerprint)
-        with pytest.raises(ChannelError, match="no answer within 0.5 s"):
+        with pytest.raises(ChannelError, match="no response within 0.5 s"):
             agents.blocking(lambda: exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=0.5))
         over.set()
 
@@ -282,5 +284,5 @@ def test_a_peer_that_answers_a_byte_at_a_time_is_given_up_all_the_same(agents, f
     tls = server_context(str(first.etc / "agent.crt"), str(first.etc / "agent.key"))
     with running_server(drip, tls=tls) as running:
         peer = Peer(running.host, running.port, first.peer.fingerprint)
-        with pytest.raises(ChannelError, match="no answer within 0.5 s"):
+        with pytest.raises(ChannelError, match="no response within 0.5 s"):
             agents.blocking(lambda: exchange(peer, "GET", "/v1/rings", {}, b"", timeout_s=0.5, answer_max=1 << 20))

@@ -108,7 +108,7 @@ def test_a_node_takes_over_what_is_later_durably_and_for_its_owner_only(tmp_path
 
 def test_a_key_that_has_nothing_in_common_with_the_one_here_is_refused(tmp_path):
     keys = ring(tmp_path)
-    with pytest.raises(KeyRefused, match="nothing in common") as caught:
+    with pytest.raises(KeyRefused, match="does not continue the local key") as caught:
         keys.adopt(ClusterKey(NEW, 7))
     assert NEW.hex() not in str(caught.value)
     assert keys.current == FIRST

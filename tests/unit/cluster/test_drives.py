@@ -28,12 +28,14 @@ def test_a_drive_under_a_linked_directory_has_its_real_path(tmp_path):
     ("names", "reason"),
     [
         pytest.param([], "0 drives: expected 1 to 1000", id="none"),
-        pytest.param(["a/d1", "b/d2"], "expected all drives of a node in one directory", id="apart"),
-        pytest.param(["d1", "d1"], "a drive is named twice", id="twice"),
-        pytest.param(["d 1"], "expected letters, digits and any of", id="a blank"),
+        pytest.param(["a/d1", "b/d2"], "mount all drives of a node under one directory", id="apart"),
+        pytest.param(["d1", "d1"], "a drive was given twice", id="twice"),
+        pytest.param(["d 1"], "may contain only letters, digits and any of", id="a blank"),
         pytest.param(["50%/d1"], "expected a path without %", id="a percent sign"),
-        pytest.param(["file/d1"], "not a directory that can be written", id="in a file"),
-        pytest.param(["link"], "is a link, which rsync does not follow; name .*/elsewhere instead", id="a link"),
+        pytest.param(["file/d1"], "not a writable directory", id="in a file"),
+        pytest.param(
+            ["link"], "is a symbolic link, which rsync does not follow; use .*/elsewhere instead", id="a link"
+        ),
     ],
 )
 def test_drives_that_cannot_be_used_are_said_one_by_one(tmp_path, names, reason):
@@ -49,7 +51,7 @@ def test_a_drive_without_attributes_is_refused(tmp_path):
         def set_attributes(self, target, attributes):
             raise OSError(errno.EOPNOTSUPP, os.strerror(errno.EOPNOTSUPP))
 
-    with pytest.raises(DriveError, match="keeps no extended attributes"):
+    with pytest.raises(DriveError, match="does not support user extended attributes"):
         found([tmp_path / "d1"], NoAttributes())
 
 
@@ -62,7 +64,7 @@ def test_objects_tell_whose_drive_it_is(tmp_path, policy_index):
     drives = found([tmp_path / "d1"], Fs())
     put(make_disk_engine(tmp_path), make_address(device="d1", policy_index=policy_index))
     check_data(drives, SECRETS)
-    with pytest.raises(DriveError, match="d1: holds data of another cluster .* empty it, or name another drive"):
+    with pytest.raises(DriveError, match="d1: holds data of another cluster .* empty it, or choose another drive"):
         check_data(drives, OTHERS)
 
 

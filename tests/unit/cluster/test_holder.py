@@ -401,12 +401,12 @@ def test_a_manifest_is_the_same_after_its_bytes():
         ({"version": -1, "rings": {}}, "version is -1"),
         ({"version": True, "rings": {}}, "version is True"),
         ({"version": 1}, "rings: expected a JSON object"),
-        ({"version": 1, "rings": {"../object.ring.gz": "0" * 64}}, "is no name of a file"),
-        ({"version": 1, "rings": {"object.ring.gz\n": "0" * 64}}, "is no name of a file"),
-        ({"version": 1, "rings": {"object-0.ring.gz": "0" * 64}}, "is no name of a file"),
+        ({"version": 1, "rings": {"../object.ring.gz": "0" * 64}}, "is not a valid file name"),
+        ({"version": 1, "rings": {"object.ring.gz\n": "0" * 64}}, "is not a valid file name"),
+        ({"version": 1, "rings": {"object-0.ring.gz": "0" * 64}}, "is not a valid file name"),
         ({"version": 1, "rings": {"object.ring.gz": "0"}}, "expected a SHA-256"),
         ({"version": 1, "rings": {"object.ring.gz": None}}, "expected a SHA-256"),
-        ({"version": 1, "rings": {}, "builders": {"x.builder": "0" * 64}}, "is no name of a file"),
+        ({"version": 1, "rings": {}, "builders": {"x.builder": "0" * 64}}, "is not a valid file name"),
     ],
 )
 def test_bytes_that_are_no_manifest_are_refused(value, reason):

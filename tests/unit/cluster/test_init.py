@@ -24,13 +24,13 @@ class FailingFs(Fs):
 
 @pytest.mark.parametrize("code", [errno.EOPNOTSUPP, errno.EPERM], ids=errno.errorcode.get)
 def test_a_file_system_without_xattrs_is_refused_and_nothing_is_left(tmp_path, code):
-    with pytest.raises(InitError, match="keeps no extended attributes of users; use one that does"):
+    with pytest.raises(InitError, match="does not support user extended attributes; use one that does"):
         check_directory(tmp_path, FailingFs("set_attributes", code))
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_directory_that_refuses_files_is_refused(tmp_path):
-    with pytest.raises(InitError, match=r"not a directory that can be written \(Read-only file system\)"):
+    with pytest.raises(InitError, match=r"not a writable directory \(Read-only file system\)"):
         check_directory(tmp_path, FailingFs("open_temporary", errno.EROFS))
 
 

@@ -140,7 +140,10 @@ def test_a_stolen_used_token_is_refused(agents):
     agents.first()
     token = agents.token
     agents.join("z2")
-    with pytest.raises(JoinError, match="this join token was used .* ago; get another with: objstore node token"):
+    with pytest.raises(
+        JoinError,
+        match="this join token was used .* ago; create another on a node of the cluster with: objstore node token",
+    ):
         agents.blocking(joining.join, ClusterDirectory(agents.root / "c3"), agents.plan(3, "z3"), token, Fs(), print)
 
 
@@ -149,7 +152,7 @@ def test_a_token_is_shown_to_the_node_that_made_it_and_to_nobody_else(agents):
     token = agents.token
     other = agents.join("z2")
     plan = agents.plan(3, "z3", host=other.ip)
-    with pytest.raises(WrongCertificate, match="it is not the node that was meant; nothing was sent"):
+    with pytest.raises(WrongCertificate, match="it is not the intended node; nothing was sent"):
         agents.blocking(joining.join, ClusterDirectory(agents.root / "c3"), plan, token, Fs(), print)
     assert not (agents.root / "c3" / ".join").exists()
 
@@ -195,7 +198,7 @@ def test_a_join_that_breaks_off_goes_on_without_its_token_and_nothing_is_done_tw
     assert stat.S_IMODE((directory.root / ".join").stat().st_mode) in (0o700, 0o755)
     said = []
     agents.blocking(joining.join, directory, agents.plan(2, "z2"), None, Fs(), said.append)
-    assert said[0].startswith("going on with the join that broke off")
+    assert said[0].startswith("resuming the interrupted join")
     assert (read(first.etc), first.ring()) == before
     assert (directory.etc / "object.ring.gz").read_bytes() == first.ring()
     assert not (directory.etc / "join.json").exists()
@@ -203,7 +206,7 @@ def test_a_join_that_breaks_off_goes_on_without_its_token_and_nothing_is_done_tw
 
 def test_without_a_token_and_nothing_to_go_on_with_the_way_to_one_is_said(agents):
     agents.first()
-    with pytest.raises(JoinError, match="--token is missing: get one .* with: objstore node token"):
+    with pytest.raises(JoinError, match="--token is missing; create one .* with: objstore node token"):
         agents.blocking(joining.join, ClusterDirectory(agents.root / "c2"), agents.plan(2, "z2"), None, Fs(), print)
 
 
@@ -240,7 +243,7 @@ def test_a_drive_that_has_left_the_rings_can_join_while_its_former_node_is_a_mem
 def test_an_address_that_is_taken_costs_no_token(agents):
     agents.first()
     token = agents.token
-    with pytest.raises(JoinError, match="127.0.0.1.*somebody else listens there"):
+    with pytest.raises(JoinError, match="127.0.0.1.*the address is in use"):
         agents.blocking(
             joining.join, ClusterDirectory(agents.root / "c2"), agents.plan(2, "z2", ip="127.0.0.1"), token, Fs(), print
         )
@@ -249,7 +252,7 @@ def test_an_address_that_is_taken_costs_no_token(agents):
 
 def test_two_machines_cannot_have_one_name(agents):
     agents.first()
-    with pytest.raises(HolderRefused, match="there is a node n1 already"):
+    with pytest.raises(HolderRefused, match="a node named n1 already exists"):
         agents.join("z2", name="n1")
 
 
@@ -285,7 +288,7 @@ def test_rings_copied_by_hand_are_reported_and_stay_until_somebody_pushes(agents
     first.round()
     facts = agents.blocking(second.client().facts)
     assert list(differing(facts)) == [("n2", "object.ring.gz")]
-    assert "was put there by hand and stays" in facts.nodes[1].problem
+    assert "was copied there by hand and is kept" in facts.nodes[1].problem
     assert second.ring() == foreign
     facts = agents.blocking(lambda: second.client().push(is_forced=False))
     assert list(differing(facts)) == [("n2", "object.ring.gz")] and second.ring() == foreign
@@ -328,10 +331,10 @@ def test_every_node_hears_how_the_others_are(agents):
 def test_the_builders_are_handed_over_and_the_old_holder_refuses_changes(agents):
     first, second = agents.first(), agents.join("z2")
     text = agents.blocking(lambda: second.client().take_over(is_lost=False))
-    assert text == "the ring builders came from n1"
+    assert text == "this node is now the ring coordinator; it received the builders from n1"
     assert read(second.etc).holding.name == read(first.etc).holding.name == "n2"
     assert (second.etc / "object.builder").read_bytes() == (first.etc / "object.builder").read_bytes()
-    with pytest.raises(HolderRefused, match="the ring builders are held by n2"):
+    with pytest.raises(HolderRefused, match="the ring coordinator is n2"):
         agents.blocking(lambda: first.calls.new_token(first.peer))
     agents.nodes.reverse()
     third = agents.join("z3", host=second.ip)
@@ -341,10 +344,10 @@ def test_the_builders_are_handed_over_and_the_old_holder_refuses_changes(agents)
 
 def test_a_holder_that_does_not_answer_is_not_replaced_unless_it_is_said_to_be_lost(agents):
     first, second = agents.first(), agents.join("z2")
-    with pytest.raises(HolderRefused, match="n1 answers: have it hand over, without --lost"):
+    with pytest.raises(HolderRefused, match="n1 is responding, so it is not lost; run the command without --lost"):
         agents.blocking(lambda: second.client().take_over(is_lost=True))
     first.stop()
-    with pytest.raises(HolderRefused, match="n1 did not hand over .*refused.*: start it .* holder DIR --lost"):
+    with pytest.raises(HolderRefused, match="n1 did not hand over .*refused.*; start it .* holder DIR --lost"):
         agents.blocking(lambda: second.client().take_over(is_lost=False))
     assert read(second.etc).holding.name == "n1"
 
@@ -379,11 +382,11 @@ def test_a_second_holder_of_the_same_term_is_not_believed(agents):
         other.start()
     second.round()
     facts = agents.blocking(second.client().facts)
-    assert "two nodes hold the ring builders in term 2" in facts.nodes[2].problem
+    assert "two nodes claim to be the ring coordinator in term 2" in facts.nodes[2].problem
     assert read(second.etc).holding.name == "n2" and read(third.etc).holding.name == "n3"
     # Somebody decides for one of them.
     text = agents.blocking(lambda: second.client().take_over(is_lost=True))
-    assert text == "this node holds the ring builders, now in term 3: who said the same steps down"
+    assert text == "this node is the ring coordinator, now in term 3; any other coordinator will step down"
     second.round()
     assert read(third.etc).holding.name == "n2"
     assert third.ring() == second.ring()
@@ -399,7 +402,10 @@ def test_a_removal_that_broke_off_between_rings_and_members_is_finished_by_askin
     agents.blocking(lambda: Holder(first.etc).apply(change, client.version()))
     assert last.ip not in {device.ip for device in load(first.etc / "object.ring.gz").devices if device is not None}
     plan = agents.blocking(client.plan, change)
-    assert plan.notes == ("it has no drives in the rings, and is taken out of the members",) and not plan.refusals
+    assert (
+        plan.notes == ("the node has no drives in the rings, and will be removed from the members",)
+        and not plan.refusals
+    )
     rings = agents.blocking(client.apply, change, plan.version)
     assert rings.version == plan.version
     assert [node.name for node in read(first.etc).nodes] == ["n1", "n2", "n3"]
@@ -412,5 +418,5 @@ def test_a_removed_node_says_so_when_it_starts(agents, tmp_path):
     value = json.loads(members.to_json())
     value["nodes"][0]["fingerprint"] = "00" * 32
     path.write_text(json.dumps(value))
-    with pytest.raises(MembersError, match="this node is not .* among the members; to have it join again"):
+    with pytest.raises(MembersError, match="this node is not a member of the cluster; to add it again"):
         first.client()

@@ -69,7 +69,7 @@ def test_all_nodes_sign_with_another_key_and_the_old_one_opens_nothing(agents):
 def test_with_a_node_away_no_rotation_begins(agents):
     agents.nodes[1].stop()
     before = [key_of(node) for node in agents.nodes]
-    with pytest.raises(HolderRefused, match="start it, or take it out with"):
+    with pytest.raises(HolderRefused, match="start the node, or remove it with"):
         rotate(agents)
     assert [key_of(node) for node in agents.nodes] == before
 
@@ -84,7 +84,7 @@ def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_
     assert phases(agents) == [Phase.ANNOUNCED, Phase.SETTLED, Phase.ANNOUNCED]
     # Everybody is heard meanwhile, also commands of a node that knows the old key only.
     assert is_heard_with(agents, old, first) and is_heard_with(agents, old, third)
-    assert "n2 has not confirmed it yet: the old one is good until then" in rotate(agents)
+    assert "n2 has not confirmed it yet; the old key stays valid until then" in rotate(agents)
     second.start()
     for _ in range(4):
         first.round()
@@ -176,10 +176,10 @@ def test_the_old_key_stays_good_for_a_machine_that_is_about_to_join(agents):
     fourth = Joining(agents)
     expected = agents.nodes[0].agent._admission._expected
     expected |= dict.fromkeys(expected, float("inf"))  # However long this test takes.
-    assert "a machine that joins has not confirmed it yet: the old one is good until then" in rotate(agents)
+    assert "a joining node has not confirmed it yet; the old key stays valid until then" in rotate(agents)
     agents.nodes[0].round()
     assert phases(agents) == [Phase.REPLACED] * 3
-    assert "going on with the join that broke off" in fourth.run()
+    assert "resuming the interrupted join" in fourth.run()
     fourth.start()
     for _ in range(3):
         agents.nodes[0].round()
@@ -202,11 +202,13 @@ def test_a_machine_is_expected_for_a_minute_and_no_longer():
 def test_a_machine_that_comes_too_late_is_told_to_get_another_token_and_goes_on_as_the_same_node(agents):
     fourth = Joining(agents)
     agents.nodes[0].agent._admission._expected.clear()  # As if a minute had passed.
-    assert "the old one is forgotten" in rotate(agents)
+    assert "the old key and all unused join tokens are revoked" in rotate(agents)
     node_id = resumed(fourth.directory.root / DRAFT).node_id
-    with pytest.raises(JoinError, match="the cluster's key was replaced .* get another with objstore node token DIR"):
+    with pytest.raises(
+        JoinError, match="the cluster key was replaced .* create a new token with objstore node token DIR"
+    ):
         fourth.run()
-    assert "its secrets have arrived anew" in fourth.run(agents.new_token())
+    assert "received the secrets again" in fourth.run(agents.new_token())
     assert fourth.start().id == node_id
     agents.nodes[0].round()
     assert key_of(agents.nodes[3]) == key_of(agents.nodes[0])
@@ -214,7 +216,7 @@ def test_a_machine_that_comes_too_late_is_told_to_get_another_token_and_goes_on_
 
 def test_a_token_that_was_not_needed_is_not_used_up(agents):
     fourth, token = Joining(agents), agents.new_token()
-    assert "its token is not needed again" in fourth.run(token)
+    assert "no token is needed" in fourth.run(token)
     fourth.start()
     agents.token = token
     agents.join("z5")
@@ -237,4 +239,4 @@ def test_a_wrong_token_has_nobody_waited_for(agents):
     body = json.dumps({"id": "0" * 8, "secret": "0" * 32, "node": "0" * 16}).encode()
     answer = agents.blocking(lambda: exchange(agents.nodes[0].peer, "POST", "/v1/join", {}, body, timeout_s=20))
     assert answer.status == 403
-    assert "the old one is forgotten" in rotate(agents)
+    assert "the old key and all unused join tokens are revoked" in rotate(agents)

@@ -89,7 +89,7 @@ def test_nothing_follows_while_a_nodes_replicators_have_not(local, changes):
     local.settle("n3", **changes)
     local.clock.advance(48 * 3600)
     assert not local.steps.go_on()
-    assert local.steps.text().endswith("not yet: n3")
+    assert local.steps.text().endswith("waiting for: n3")
     assert local.draining() == before
     local.settle("n3")
     assert local.steps.text() == "the next step follows now"
@@ -113,7 +113,7 @@ def test_a_node_without_drives_can_be_removed_and_then_delays_no_step(local):
     assert current_nodes(local.directory) == ["n2", "n3", "n4"]
     assert holder.following() == before
     local.settle("n2", "n3", "n4")
-    assert "not yet" not in local.steps.text()
+    assert "waiting for" not in local.steps.text()
 
 
 def test_paused_steps_wait(local):
@@ -130,7 +130,7 @@ def test_a_node_whose_servers_are_no_more_described_here_holds_a_step_up_for_min
     shutil.rmtree(local.directory.etc / "n4")
     local.settle()
     assert not local.steps.go_on()
-    assert "(no member)" in local.steps.text()
+    assert "(not a member)" in local.steps.text()
     local.clock.advance(3600)
     assert local.steps.go_on()
 

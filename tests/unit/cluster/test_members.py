@@ -44,7 +44,7 @@ def node(**changes):
         pytest.param(changed(nodes=[]), "holder: expected", id="nobody"),
         pytest.param(changed(nodes=[node(), node()]), "two have the same id", id="twice"),
         pytest.param(changed(nodes=[node(ip="n1.example")]), "ip: expected an IPv4 or IPv6 address", id="a name"),
-        pytest.param(changed(nodes=[node(ip="0.0.0.0")]), "ip: expected the address of one machine", id="everywhere"),
+        pytest.param(changed(nodes=[node(ip="0.0.0.0")]), "ip: expected a unicast address", id="everywhere"),
         pytest.param(changed(nodes=[node(agent_port=0)]), "agent_port: expected", id="no port"),
         pytest.param(changed(nodes=[node(name="../n1")]), "name: expected 1 to 32 letters", id="a path for a name"),
         pytest.param(changed(nodes=[node(ports={"object": 1})]), "container: expected", id="a port is missing"),
@@ -71,7 +71,7 @@ def test_a_node_that_joins_counts_the_version_up_and_again_replaces_itself():
 @pytest.mark.parametrize(
     ("fields", "reason"),
     [
-        ({"name": "n2"}, "there is a node n2 already"),
+        ({"name": "n2"}, "a node named n2 already exists"),
         ({"ip": "10.0.0.2"}, "10.0.0.2:6199 is the address of node n2"),
         ({"ip": "10.0.0.2", "agent_port": 7000}, "n2 has the same address and storage ports"),
     ],
@@ -84,7 +84,9 @@ def test_a_node_that_clashes_with_another_cannot_join(fields, reason):
 
 def test_the_holder_cannot_leave_before_another_holds():
     members = make_members(2)
-    with pytest.raises(MembersError, match="n1 holds the ring builders; first, on another node: objstore node holder"):
+    with pytest.raises(
+        MembersError, match="n1 is the ring coordinator; first run this on another node: objstore node holder"
+    ):
         members.left_by(make_member(1).id)
     assert members.held_by(make_member(2).id).left_by(make_member(1).id).nodes == (make_member(2),)
 

@@ -24,10 +24,15 @@ def test_newer_members_are_taken_over_durably(tmp_path, second):
 @pytest.mark.parametrize(
     ("new", "error", "reason"),
     [
-        pytest.param(make_members(4, version=4), MembersRefused, "term 1 version 4 are older", id="older"),
-        pytest.param(make_members(4, version=5), MembersRefused, "other members under the same version", id="same"),
+        pytest.param(make_members(4, version=4), MembersRefused, "term 1 version 4. is older", id="older"),
         pytest.param(
-            make_members(3, version=9, holder=3), SplitHolders, "two nodes hold .* in term 1: n3 and n1", id="split"
+            make_members(4, version=5),
+            MembersRefused,
+            "differs from the local one, but has the same version",
+            id="same",
+        ),
+        pytest.param(
+            make_members(3, version=9, holder=3), SplitHolders, "two nodes claim .* in term 1: n3 and n1", id="split"
         ),
         pytest.param(
             dataclasses.replace(make_members(3, version=9), cluster="cd" * 16),
@@ -49,12 +54,12 @@ def test_a_holder_steps_down_for_one_of_a_later_term(tmp_path):
     assert first.is_holder
     first.adopt(make_members(3, term=2, version=2, holder=3))
     assert not first.is_holder
-    with pytest.raises(NotHolder, match=r"held by n3 \(10.0.0.3:6199\)"):
+    with pytest.raises(NotHolder, match=r"the ring coordinator is n3 \(10.0.0.3:6199\)"):
         first.change(lambda members: members.joined_by(make_member(4)))
 
 
 def test_only_the_holder_changes_members(second):
-    with pytest.raises(NotHolder, match="held by n1"):
+    with pytest.raises(NotHolder, match="the ring coordinator is n1"):
         second.change(lambda members: members.joined_by(make_member(4)))
 
 

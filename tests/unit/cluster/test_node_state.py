@@ -44,13 +44,13 @@ def test_a_node_is_sent_what_it_lacks(state, push):
 def test_what_came_by_hand_is_reported_and_sent_over_only_when_forced():
     state = node(7, C, (OBJECT,))
     push = lacking("n2", (1, 4), HOLDERS, state)
-    assert not push.rings and "n2: object.ring.gz was put there by hand and stays" in push.problem
+    assert not push.rings and "n2: object.ring.gz was copied there by hand and is kept" in push.problem
     assert lacking("n2", (1, 4), HOLDERS, state, is_forced=True) == Push(False, True)
 
 
 def test_newer_rings_than_the_holders_are_never_replaced():
     push = lacking("n2", (1, 4), HOLDERS, node(8, B), is_forced=True)
-    assert not push.rings and "n2 has rings of version 8, newer than the holder's 7" in push.problem
+    assert not push.rings and "n2 has rings of version 8, newer than the coordinator's 7" in push.problem
 
 
 FACTS = ClusterFacts(

@@ -110,7 +110,7 @@ def test_a_host_name_is_looked_up_and_one_that_is_none_is_said(tmp_path, caplog)
     gate = PeerGate(tmp_path, (), SimClock(), frozenset).open()
     assert "10.5.0.1" in gate.addresses()
     assert {"127.0.0.1", "::1"} & set(gate.addresses())
-    assert f"{'x' * 64!r} cannot be looked up" in caplog.text
+    assert f"{'x' * 64!r} cannot be resolved" in caplog.text
 
 
 def test_what_cannot_be_found_out_changes_nothing(etc, caplog):

@@ -77,15 +77,18 @@ def test_replicas_that_would_come_together_for_lack_of_room_are_refused():
     with pytest.raises(ChangeRefused) as raised:
         placed(builder, DrainDrive(node(1), "d1"), partition_bytes={"object": 1000}, room=room)
     text = " ".join(raised.value.reasons)
-    assert "would come together with another of their partition in one failure domain while others have room" in text
-    assert "10.0.0.1:6200/d2 would get" in text and "has room for 5000" in text
+    assert (
+        "would share a failure domain with another replica of their partition, although other domains are available"
+        in text
+    )
+    assert "10.0.0.1:6200/d2 would receive" in text and "has only 5000 free" in text
 
 
 def test_a_drive_without_room_for_its_share_is_named():
     room = {(node(5).ip, 6200, "d1"): 5_000}
     add = AddDrives(node(5), 5, (NewDrive("d1", 100.0),))
     _, note = placed(make_builder(), add, partition_bytes={"object": 1000}, room=room).notes
-    assert "10.0.0.5:6200/d1 would get" in note and "uploads there will be refused" in note
+    assert "10.0.0.5:6200/d1 would receive" in note and "so it will refuse uploads" in note
 
 
 def test_a_small_node_that_cannot_take_a_whole_copy_may_still_join():
@@ -94,7 +97,7 @@ def test_a_small_node_that_cannot_take_a_whole_copy_may_still_join():
     add = AddDrives(node(2), 2, (NewDrive("d1", 10.0),))
     found = placed(builder, add, partition_bytes={"object": 1000}, room=room)
     assert 0 < holds(found.builder, 2, "d1") < 9
-    assert any("stay together in one domain" in note for note in found.notes)
+    assert any("share a failure domain until space is added" in note for note in found.notes)
 
 
 def test_three_nodes_that_join_one_after_the_other_need_not_wait():
@@ -118,7 +121,7 @@ def test_a_replacement_takes_exactly_what_the_old_drive_had():
 
 def test_a_replacement_waits_for_replicas_on_their_way_unless_the_drive_is_dead():
     builder = placed(make_builder(drives=2), AddDrives(node(5), 5, (NewDrive("d1", 100.0),))).builder
-    with pytest.raises(ChangeRefused, match="another replica on its way: wait 60 min"):
+    with pytest.raises(ChangeRefused, match="another replica that is still moving; wait 60 min"):
         placed(builder, ReplaceDrive(node(2), "d1", "d9"))
     assert placed(builder, ReplaceDrive(node(2), "d1", "d9", is_lost=True)).builder
     assert placed(builder, ReplaceDrive(node(2), "d1", "d9"), NOW_S + HOUR_S).builder
@@ -151,20 +154,20 @@ def drained():
 @pytest.mark.parametrize(
     ("builder", "change", "reason"),
     [
-        (make_builder, AddDrives(node(1), 1, (NewDrive("d1", 1.0),)), "n1/d1 is in the rings already"),
-        (make_builder, AddDrives(node(9), 9, (NewDrive("a", 1.0), NewDrive("a", 1.0))), "named twice"),
+        (make_builder, AddDrives(node(1), 1, (NewDrive("d1", 1.0),)), "n1/d1 is already in the rings"),
+        (make_builder, AddDrives(node(9), 9, (NewDrive("a", 1.0), NewDrive("a", 1.0))), "given twice"),
         (make_builder, AddDrives(node(9), 9, (NewDrive("a/b", 1.0),)), "device name is 'a/b'"),
         (lambda: make_builder(nodes=3), DrainDrive(node(1), "d1"), "3 replicas need 3 drives, and 2 would be left"),
         (lambda: make_builder(nodes=3), RemoveNode(node(1), is_lost=True), "3 replicas need 3 drives"),
-        (make_builder, RemoveDrive(node(1), "d1", left=0), "still holds 24 partitions of the object ring: drain it"),
+        (make_builder, RemoveDrive(node(1), "d1", left=0), "still holds 24 partitions of the object ring; drain it"),
         (make_builder, RemoveNode(node(1), left=0), "(objstore node drain)"),
-        (drained, RemoveDrive(node(2), "d1"), "nobody has looked whether n2/d1 is empty"),
+        (drained, RemoveDrive(node(2), "d1"), "cannot verify that n2/d1 is empty"),
         (drained, RemoveDrive(node(2), "d1", left=7), "still has 7 partitions on disk"),
-        (single_copies, RemoveDrive(node(2), "d1", is_lost=True), "8 partitions have their only copies there"),
-        (single_copies, RemoveNode(node(2), is_lost=True), "8 partitions have their only copies there"),
+        (single_copies, RemoveDrive(node(2), "d1", is_lost=True), "8 partitions have no replicas on any other drive"),
+        (single_copies, RemoveNode(node(2), is_lost=True), "8 partitions have no replicas on any other drive"),
         (single_copies, ReplaceDrive(node(2), "d1", "d2"), "drain d1 instead"),
-        (make_builder, ReplaceDrive(node(2), "d1", "d1"), "needs no change of the rings"),
-        (lambda: make_builder(drives=2), ReplaceDrive(node(2), "d1", "d2"), "n2/d2 is in the rings already"),
+        (make_builder, ReplaceDrive(node(2), "d1", "d1"), "needs no ring change"),
+        (lambda: make_builder(drives=2), ReplaceDrive(node(2), "d1", "d2"), "n2/d2 is already in the rings"),
         (make_builder, ReplaceDrive(node(2), "d1", "a b"), "device name is 'a b'"),
     ],
 )
@@ -176,7 +179,7 @@ def test_a_change_that_would_hurt_is_refused_with_what_to_do(builder, change, re
 
 def test_a_node_more_than_replicas_is_needed_to_keep_nodes_apart_and_the_plan_says_so():
     found = placed(make_builder(nodes=3, drives=2), DrainNode(node(1)))
-    assert "object ring: only 2 nodes will be left, so replicas of a partition share a node" in found.notes
+    assert "object ring: only 2 nodes will be left, so some replicas of a partition will share a node" in found.notes
 
 
 def test_a_plan_is_the_same_after_its_json():

@@ -53,7 +53,7 @@ def test_the_same_rings_again_change_nothing(tmp_path):
 
 def test_newer_rings_replace_older_ones_and_never_the_other_way_round(tmp_path):
     found = installed(tmp_path, OLD, NEW)
-    with pytest.raises(OlderRings, match="version 1 are older than those here, 2"):
+    with pytest.raises(OlderRings, match="version 1 are older than the installed version 2"):
         found.install(OLD)
     with pytest.raises(OlderRings, match="version 1 are older"):
         found.install(OLD, is_forced=True)
@@ -62,7 +62,7 @@ def test_newer_rings_replace_older_ones_and_never_the_other_way_round(tmp_path):
 
 def test_other_rings_under_the_same_version_are_refused(tmp_path):
     found = installed(tmp_path, OLD)
-    with pytest.raises(OlderRings, match="other rings of the same version, 1, are here already"):
+    with pytest.raises(OlderRings, match="different rings of version 1 are already installed"):
         found.install(rings(1, devices=6))
 
 
@@ -71,7 +71,7 @@ def test_a_ring_that_was_copied_by_hand_stays_until_it_is_forced(tmp_path):
     foreign = rings(9, devices=8).files["object.ring.gz"][1]
     (tmp_path / "object.ring.gz").write_bytes(foreign)
     assert found.state().foreign == ("object.ring.gz",)
-    with pytest.raises(ForeignRings, match="object.ring.gz was put here by hand and stays.*objstore ring push"):
+    with pytest.raises(ForeignRings, match="object.ring.gz was copied here by hand and is kept.*objstore ring push"):
         found.install(NEW)
     assert (tmp_path / "object.ring.gz").read_bytes() == foreign
     found.install(NEW, is_forced=True)

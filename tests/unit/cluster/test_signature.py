@@ -55,7 +55,7 @@ def test_a_member_is_known_by_its_signature(verifier, time):
     ],
 )
 def test_a_signature_is_bound_to(verifier, time, method, target, made):
-    with pytest.raises(NotSigned, match="not that of a member"):
+    with pytest.raises(NotSigned, match="not signed by a member"):
         verifier.sender(method, target, request(time, **made))
 
 
@@ -80,7 +80,7 @@ def test_nonsense_is_refused(verifier, time, name, value):
 def test_rpc_replay_is_refused(verifier, time):
     headers = request(time)
     verifier.sender("PUT", "/v1/rings", headers)
-    with pytest.raises(NotSigned, match="received before"):
+    with pytest.raises(NotSigned, match="a replay of an earlier one"):
         verifier.sender("PUT", "/v1/rings", headers)
 
 

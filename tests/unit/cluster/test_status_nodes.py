@@ -47,7 +47,7 @@ def test_a_node_whose_ring_differs_is_a_reason(agents):
     by_ring = {ring: {"n1": digest, "n2": found.digests["n2"][ring]} for ring, digest in mine.items()}
     texts = [reason.text for reason in reasons(Facts(digests=by_ring, unknown=found.unknown), 0)]
     assert any("its object.ring.gz differs" in text for text in texts)
-    assert any("n2: object.ring.gz was put there by hand" in text for text in texts)
+    assert any("n2: object.ring.gz was copied there by hand" in text for text in texts)
 
 
 def test_a_node_whose_drives_catch_up_is_named_on_every_node(agents):
@@ -67,18 +67,18 @@ def test_a_node_that_does_not_answer_is_named(agents):
     second.stop()
     first.round()
     (unknown,) = asked(agents, first).unknown
-    assert unknown[0] == "n2" and "Connection refused (it answered" in unknown[1]
+    assert unknown[0] == "n2" and "Connection refused (last response" in unknown[1]
 
 
 def test_a_holder_that_was_never_heard_of_is_named(agents):
     agents.first()
     second = agents.join("z2")
     (unknown,) = asked(agents, second).unknown
-    assert unknown[0] == "n1" and "has not been heard of yet" in unknown[1]
+    assert unknown[0] == "n1" and "has not reported yet" in unknown[1]
 
 
 def test_an_agent_that_is_down_is_said(agents):
     first = agents.first()
     first.stop()
     (unknown,) = asked(agents, first).unknown
-    assert "the agent of this node does not answer" in unknown[1]
+    assert "the local agent does not respond" in unknown[1]

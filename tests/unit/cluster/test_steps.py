@@ -110,7 +110,7 @@ def test_a_step_moves_one_replica_of_a_partition_at_the_most(cluster):
         {"settled": 99},
         {"rings": RingState(1, {})},
         {"problem": "n3: 10.0.0.3:6199: Connection refused"},
-        {"problem": "n3: object.ring.gz was put there by hand and stays"},
+        {"problem": "n3: object.ring.gz was copied there by hand and is kept"},
     ],
     ids=str,
 )
@@ -118,7 +118,7 @@ def test_nothing_follows_while_a_node_has_not_said_that_all_is_in_place_however_
     before = cluster.rows()
     cluster.clock.advance(10 * 24 * 3600)
     assert not cluster.go_on(n3=fact)
-    assert cluster.text(n3=fact).endswith("not yet: n3")
+    assert cluster.text(n3=fact).endswith("waiting for: n3")
     assert cluster.rows() == before
     assert cluster.go_on()
 
@@ -156,7 +156,7 @@ def test_who_says_that_it_has_other_rings_is_waited_for_and_time_counts_from_whe
     for _ in range(3):
         cluster.clock.advance(24 * 3600)
         assert not cluster.go_on(WITH_FOREIGN)
-    assert cluster.text(WITH_FOREIGN).endswith("not yet: 10.0.0.6:6200 (has other rings)")
+    assert cluster.text(WITH_FOREIGN).endswith("waiting for: 10.0.0.6:6200 (has other rings)")
     cluster.said[address] = digests_of(cluster.etc)
     cluster.clock.advance(61)
     assert not cluster.go_on(WITH_FOREIGN)
@@ -168,7 +168,7 @@ def test_who_says_that_it_has_other_rings_is_waited_for_and_time_counts_from_whe
 def test_however_long_ago_it_was_members_must_have_said_that_all_is_in_place(cluster):
     cluster.clock.advance(10 * 24 * 3600)
     assert not cluster.go_on(WITH_FOREIGN, n3={"settled": 0})
-    assert "not yet: n3" in cluster.text(WITH_FOREIGN, n3={"settled": 0})
+    assert "waiting for: n3" in cluster.text(WITH_FOREIGN, n3={"settled": 0})
     assert cluster.go_on(WITH_FOREIGN)
 
 
@@ -227,7 +227,7 @@ def test_a_ring_that_came_by_hand_ends_it_as_well(cluster):
 )
 def test_the_node_or_drive_that_holds_up_all_others_is_named(cluster, fact, named):
     others = {"n3": {"settled": 0, **fact}, "n4": {"settled": 0}}
-    assert f"not yet: n3, n4; unavailable: {named} (bring it back" in cluster.text(**others)
+    assert f"waiting for: n3, n4; unavailable: {named} (bring it back" in cluster.text(**others)
     facts = cluster.facts(**others)
     assert cluster_facts_of(Fields(facts.to_json(), "facts")) == facts
 
@@ -255,7 +255,7 @@ def test_who_only_looks_says_that_the_step_would_be_refused_and_changes_nothing(
 
     steps = cluster.made(Refusing(cluster.etc, None, cluster.clock))
     before, known = cluster.rows(), MEMBERS.server_addresses()
-    assert "not yet: n3" in steps.foreseen(cluster.facts(n3={"settled": 0}), known)
+    assert "waiting for: n3" in steps.foreseen(cluster.facts(n3={"settled": 0}), known)
     assert steps.foreseen(cluster.facts(), known).startswith("stopped: n4/d1 has no room")
     assert cluster.steps.foreseen(cluster.facts(), known) == "the next step follows now"
     assert cluster.rows() == before

@@ -49,13 +49,17 @@ SAME_TERM = make_members(3, term=1, version=1, holder=2)
     [
         pytest.param(b"{", BadFields, "expected JSON", id="cut"),
         pytest.param(b'{"members": "{}", "files": {}}', MembersError, "cluster: expected", id="no members"),
-        pytest.param(handed({"../../x.builder": b""}), BadFields, "is no name of a ring or builder", id="traversal"),
-        pytest.param(handed({"swift.conf": b""}), BadFields, "is no name of a ring or builder", id="another file"),
+        pytest.param(
+            handed({"../../x.builder": b""}), BadFields, "is not a valid name for a ring or builder", id="traversal"
+        ),
+        pytest.param(
+            handed({"swift.conf": b""}), BadFields, "is not a valid name for a ring or builder", id="another file"
+        ),
         pytest.param(handed({"object.builder": b"cos\nsystem\n"}), BuilderFileError, "bad builder file", id="a pickle"),
         pytest.param(
             handed(members=make_members(3, term=2, version=2, holder=3)),
             NotHolder,
-            "handed the builders to n3",
+            "handed the coordinator role over to n3",
             id="other",
         ),
         pytest.param(
@@ -75,4 +79,4 @@ def test_a_hand_over_that_is_none_is_refused_and_nothing_is_taken(tmp_path, answ
 def test_who_holds_already_need_not_ask(tmp_path):
     succession, membership = taking_over(tmp_path, DomainError("not asked"))
     membership.take_over()
-    assert succession.take_over(is_lost=False) == "this node holds the ring builders already"
+    assert succession.take_over(is_lost=False) == "this node is already the ring coordinator"

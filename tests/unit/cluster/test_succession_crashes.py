@@ -59,7 +59,7 @@ def test_a_hand_over_that_is_cut_off_anywhere_is_ended_by_asking_again(agents, s
         second.start()
         # There are never two: the first one has stepped down before it gave anything away.
         assert not (first.agent.membership.is_holder and second.agent.membership.is_holder)
-        assert "builders" in take_over(agents, second, is_lost=False).decode()
+        assert "ring coordinator" in take_over(agents, second, is_lost=False).decode()
         check(agents, second, first)
         if is_over:
             assert after > 5

@@ -30,15 +30,15 @@ GOOD = tokens.Token("01020304", "ab" * 16, FINGERPRINT, "10.0.0.1:6199").text()
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        pytest.param("", "is no join token", id="empty"),
-        pytest.param("objstore join 10.0.0.1", "is no join token", id="the command"),
-        pytest.param(GOOD[:-1], "was not copied whole", id="cut"),
-        pytest.param(GOOD + "A", "was not copied whole", id="longer"),
-        pytest.param(GOOD[:30] + ("A" if GOOD[30] != "A" else "B") + GOOD[31:], "was not copied whole", id="typo"),
-        pytest.param(GOOD[:40] + " " + GOOD[40:], "was not copied whole", id="a space"),
-        pytest.param(PREFIX, "was not copied whole", id="nothing"),
-        pytest.param(PREFIX + "A" * 5000, "was not copied whole", id="huge"),
-        pytest.param(of_version(9), "of version 9", id="later release"),
+        pytest.param("", "is not a join token", id="empty"),
+        pytest.param("objstore join 10.0.0.1", "is not a join token", id="the command"),
+        pytest.param(GOOD[:-1], "is incomplete or damaged", id="cut"),
+        pytest.param(GOOD + "A", "is incomplete or damaged", id="longer"),
+        pytest.param(GOOD[:30] + ("A" if GOOD[30] != "A" else "B") + GOOD[31:], "is incomplete or damaged", id="typo"),
+        pytest.param(GOOD[:40] + " " + GOOD[40:], "is incomplete or damaged", id="a space"),
+        pytest.param(PREFIX, "is incomplete or damaged", id="nothing"),
+        pytest.param(PREFIX + "A" * 5000, "is incomplete or damaged", id="huge"),
+        pytest.param(of_version(9), "has version 9", id="later release"),
     ],
 )
 def test_what_is_no_token_is_said_without_quoting_it(text, reason):

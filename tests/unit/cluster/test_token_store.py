@@ -22,7 +22,9 @@ def store(tmp_path):
 
 def test_a_token_is_good_once(store):
     store.redeem(TOKEN.id, TOKEN.secret, NOW + 5)
-    with pytest.raises(TokenRefused, match="was used 7 s ago; get another with: objstore node token"):
+    with pytest.raises(
+        TokenRefused, match="was used 7 s ago; create another on a node of the cluster with: objstore node token"
+    ):
         store.redeem(TOKEN.id, TOKEN.secret, NOW + 12)
 
 
@@ -39,9 +41,9 @@ def test_a_token_expires(store):
 
 def test_token_guessing_kills_the_token(store):
     for _ in range(WRONG_MAX):
-        with pytest.raises(TokenRefused, match="no join token of this cluster"):
+        with pytest.raises(TokenRefused, match="not valid for this cluster"):
             store.redeem(TOKEN.id, WRONG, NOW)
-    with pytest.raises(TokenRefused, match="tried wrongly too often"):
+    with pytest.raises(TokenRefused, match="too many failed attempts"):
         store.redeem(TOKEN.id, TOKEN.secret, NOW)
 
 
@@ -84,13 +86,13 @@ def test_a_full_disk_refuses_rather_than_giving_without_noting(tmp_path, store):
 
 def test_a_damaged_file_is_said_with_what_to_do(tmp_path, store):
     (tmp_path / "tokens.json").write_text('{"tokens": [{"id": 5}]}')
-    with pytest.raises(TokenStoreError, match="remove the file: only tokens not yet used are lost"):
+    with pytest.raises(TokenStoreError, match="delete the file, which loses only the unused tokens"):
         store.redeem(TOKEN.id, TOKEN.secret, NOW)
 
 
 def test_tokens_that_wait_are_bounded_and_old_ones_forgotten(store):
     for _ in range(99):
         store.add(tokens.new("fe" * 32, "h:1"), NOW)
-    with pytest.raises(TokenStoreError, match="100 join tokens are waiting"):
+    with pytest.raises(TokenStoreError, match="there are already 100 unused join tokens"):
         store.add(tokens.new("fe" * 32, "h:1"), NOW)
     store.add(tokens.new("fe" * 32, "h:1"), NOW + LIFE_S + 90_000)

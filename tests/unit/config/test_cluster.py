@@ -56,11 +56,11 @@ def test_limits_come_from_swift_constraints(tmp_path):
         (SECRETS + "[storage-policy:1]\nname = gold\ndefault = yes\n", "index 0 must be defined"),
         (SECRETS + "[storage-policy:0]\nname = a\n[storage-policy:1]\nname = b\n", "0 storage policies say default"),
         (SECRETS + "[storage-policy:0]\nname = a_b\n", "letters, digits and dashes"),
-        (SECRETS + "[storage-policy:x]\nname = a\n", "N a whole number"),
+        (SECRETS + "[storage-policy:x]\nname = a\n", "where N is a whole number"),
         (SECRETS + "[storage-policy:0]\nname = a\ndeprecate = no\n", "did you mean 'deprecated'?"),
         (
             SECRETS + "[storage-policy:0]\nname = a\npolicy_type = erasure_coding\nec_type = x\n",
-            "erasure coding is not",
+            "does not support erasure coding",
         ),
         (SECRETS + "[storage-policy:0]\nname = a\n[storage-policy:1]\nname=policy-0\n", "belongs to index 0"),
         (SECRETS + "[swift-constraints]\nmax_meta_count = many\n", "a whole number, 1 or more"),
@@ -79,6 +79,4 @@ def test_all_problems_are_in_one_report_and_no_secret_is_shown(tmp_path):
 
 
 def test_a_missing_file_is_one_problem(tmp_path):
-    assert problems(tmp_path) == [
-        f"{tmp_path}/swift.conf: expected a file that can be read (No such file or directory)"
-    ]
+    assert problems(tmp_path) == [f"{tmp_path}/swift.conf: expected a readable file (No such file or directory)"]

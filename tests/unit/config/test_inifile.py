@@ -53,7 +53,7 @@ def test_a_directory_is_read_in_the_order_of_names(ini, tmp_path):
     ("text", "said"),
     [
         ("a = 1\n", "a.conf:1: expected [section] or key = value"),
-        ("[a]\nb = 1\nb = 2\n", "a.conf:3: [a] b = '2': expected a key once (first on line 2)"),
+        ("[a]\nb = 1\nb = 2\n", "a.conf:3: [a] b = '2': expected each key only once (first on line 2)"),
         ("[a]\nword\n", "a.conf:2: [a] expected [section] or key = value (word)"),
     ],
     ids=["no section", "twice", "no value"],

@@ -99,20 +99,24 @@ def test_problems_of_all_sections_come_in_one_report(report):
 
 def test_a_key_that_means_nothing_here_is_named_and_stops_nothing(report):
     assert report(GOOD + "pool = planted-secret\n") == [
-        "F:14: [app:proxy-server] pool is read and not used: there is none"
+        "F:14: [app:proxy-server] pool is accepted but not used: there is none"
     ]
 
 
 TYPED = {
-    "a key in capitals": ("bind_port", "Bind_Port", "did you mean 'bind_port'? Upper and lower case differ"),
-    "a section in capitals": ("[filter:", "[Filter:", "did you mean 'filter'? Upper and lower case differ"),
-    "no [default]": ("[DEFAULT]", "[default]", "did you mean 'DEFAULT'? Upper and lower case differ"),
-    "Use": ("use = egg:swift", "Use = egg:swift", "line 9 has 'Use': upper and lower case differ"),
-    "Pipeline": ("pipeline =", "Pipeline =", "line 6 has 'Pipeline': upper and lower case differ"),
+    "a key in capitals": ("bind_port", "Bind_Port", "did you mean 'bind_port'? Names are case-sensitive"),
+    "a section in capitals": ("[filter:", "[Filter:", "did you mean 'filter'? Names are case-sensitive"),
+    "no [default]": ("[DEFAULT]", "[default]", "did you mean 'DEFAULT'? Names are case-sensitive"),
+    "Use": ("use = egg:swift", "Use = egg:swift", "line 9 has 'Use'; names are case-sensitive"),
+    "Pipeline": ("pipeline =", "Pipeline =", "line 6 has 'Pipeline'; names are case-sensitive"),
     "a number in quotation marks": ("8080", '"8080"', "from 0 to 65535 (without quotation marks)"),
     "a factory in quotation marks": ("egg:swift#tempauth", '"egg:swift#tempauth"', "(without quotation marks)"),
     "a text in quotation marks": ("log_level", "bind_ip = '::1'\nlog_level", "bind_ip: the value includes its quot"),
-    "a comment behind a text": ("log_level", "bind_ip = ::1 # all\nlog_level", "bind_ip: the value includes what fol"),
+    "a comment behind a text": (
+        "log_level",
+        "bind_ip = ::1 # all\nlog_level",
+        "bind_ip: the value includes the text after #",
+    ),
 }
 
 

@@ -55,7 +55,7 @@ def test_a_configured_address_counts_whatever_the_host(made):
 
 @pytest.mark.parametrize("url", ["storage.example.com", "https://a/v1", "https://a; b", "ftp://a"])
 def test_an_address_that_is_none_is_named(made, url):
-    with pytest.raises(ConfigError, match="storage_endpoint.*http:// or https:// with a host"):
+    with pytest.raises(ConfigError, match="storage_endpoint.*http:// or https:// URL with a host"):
         made(storage_endpoint=url)
 
 

@@ -54,7 +54,7 @@ def test_a_token_and_the_path_of_the_account_come_from_keystone(made):
         assert (status, found["path"]) == (200, "/v1/AUTH_photos-id")
         assert keystone.tokens[found["token"]].description["project"]["name"] == "photos"
         status, found = log_in(app, password="another")
-        assert status == 401 and "do not fit together" in found["error"]
+        assert status == 401 and "Incorrect user, password or project" in found["error"]
 
 
 def test_keystone_that_does_not_answer_is_named_and_no_password(made):

@@ -29,7 +29,7 @@ def test_the_holder_its_key_and_further_steps_are_changed_and_noted(tmp_path):
         first = agents.first()
         ask = asking(first.directory)
         status, answer = ask("POST", "holder", {"is_lost": False})
-        assert status == 200 and "holds the ring builders already" in answer["text"]
+        assert status == 200 and "is already the ring coordinator" in answer["text"]
         status, answer = ask("POST", "cluster-keys")
         assert status == 200 and answer["text"]
         assert ask("POST", "steps", {"is_paused": True}) == (200, {})

@@ -51,7 +51,7 @@ def test_users_are_limited_and_removed(ask, directory):
         ("POST", "users", {"user": OWNER, "groups": []}, 409, "is there already"),
         ("POST", "users", {"user": "a:b", "groups": "x"}, 400, "groups"),
         ("POST", "users", {"user": "a:b", "groups": ["two words"]}, 409, "no white space"),
-        ("POST", "users", {"user": "a:b", "groups": [""]}, 409, "a group has a name"),
+        ("POST", "users", {"user": "a:b", "groups": [""]}, 409, "a group name must not be empty"),
         ("POST", "users", None, 400, "expected JSON"),
         ("PUT", f"users/{BOSS}", {"groups": [".admin"]}, 409, "another administrator"),
         ("DELETE", f"users/{BOSS}", None, 409, "another administrator"),
