@@ -1,7 +1,8 @@
-"""The drives an operator names for a node: directories, best mount points, that lie side by side.
+"""Validation of the drives that an operator gives for a node: sibling directories, preferably mount points.
 
-The servers' setting `devices` is the directory they lie in, and a drive's name there is its device name: so rsync's
-modules reach them without links, which rsync refuses to follow. Everything is looked at before anything is changed.
+Their common parent becomes the servers' `devices` setting, and each directory's name becomes its device name. The rsync
+modules therefore reach the drives without symbolic links, which rsync refuses to follow. All checks run before the
+cluster is changed.
 """
 
 from __future__ import annotations
@@ -25,12 +26,16 @@ _DRIVES_MAX = 1000
 
 
 class DriveError(DomainError):
-    """A drive cannot be used: which, why, and what to do. Nothing was changed."""
+    """A drive cannot be used. The message names the drive, the cause and the next step. Nothing was changed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Drives:
-    """root: the directory they lie in. is_mounted: each is a mount point, and is to be refused when it is not."""
+    """The drives of one node.
+
+    root: Their parent directory.
+    is_mounted: True if each drive is a mount point, in which case the servers must refuse it while it is unmounted.
+    """
 
     root: Path
     names: tuple[str, ...]
@@ -42,52 +47,52 @@ class Drives:
 
 
 def found(paths: Sequence[Path], fs: Fs) -> Drives:
-    """Directories are made when they are not there. Raises DriveError."""
+    """Validates the paths of a node's drives, and creates the directories that are missing. Raises DriveError."""
     if not 0 < len(paths) <= _DRIVES_MAX:
         raise DriveError(f"{len(paths)} drives: expected 1 to {_DRIVES_MAX}")
-    # Not resolved in their last part: the name an operator gives is the device's.
+    # Do not resolve the last component, because the name that the operator gave is the device name.
     absolute = [Path(os.path.abspath(path.expanduser())) for path in paths]
     roots = sorted({str(path.parent.resolve()) for path in absolute})
     if len(roots) > 1:
         raise DriveError(
-            f"drives lie in {', '.join(roots)}: expected all drives of a node in one directory, as /srv/node/d1 and "
-            "/srv/node/d2; mount them there"
+            f"the drives are in different directories ({', '.join(roots)}); mount all drives of a node under one "
+            "directory, such as /srv/node/d1 and /srv/node/d2"
         )
     root = Path(roots[0])
-    # It becomes a setting of ini files, where a percent sign begins a reference.
+    # The path becomes a setting in ini files, where a percent sign begins a reference.
     if not roots[0].isprintable() or "%" in roots[0] or roots[0] != roots[0].strip():
         raise DriveError(f"{roots[0]!r}: expected a path without % and control characters")
     names = tuple(path.name for path in absolute)
     if len(set(names)) != len(names):
-        raise DriveError("a drive is named twice")
+        raise DriveError("a drive was given twice")
     for path in absolute:
         _check(root / path.name, fs)
     mounted = [os.path.ismount(root / name) for name in names]
     if any(mounted) and not all(mounted):
         bare = root / names[mounted.index(False)]
-        raise DriveError(f"{bare}: nothing is mounted there, while other drives named are mount points; mount it first")
+        raise DriveError(f"{bare}: nothing is mounted there, although other drives are mount points; mount it first")
     return Drives(root, names, all(mounted))
 
 
 def check_data(drives: Drives, secrets: HashSecrets) -> None:
-    """No drive has a label or data of another cluster. Raises DriveError, OSError."""
+    """Raises DriveError if a drive has a label or data of another cluster, and OSError if it cannot be read."""
     for path in drives.paths:
         foreign = next((file for file, is_ours in sampled(path, secrets) if not is_ours), None)
         if foreign is not None:
             raise DriveError(
                 f"{path}: holds data of another cluster ({foreign.relative_to(path)} was written with other hash "
-                "secrets); empty it, or name another drive"
+                "secrets); empty it, or choose another drive"
             )
         label = foreign_label(read_labels(path), cluster_id(secrets))
         if label is not None:
             raise DriveError(
                 f"{path}: is the drive {label.place} of another cluster ({label.cluster}); empty it, including its "
-                f"folder {LABELS}, or name another drive"
+                f"folder {LABELS}, or choose another drive"
             )
 
 
 def check_unused(path: Path, is_in_use: Callable[[Label], bool]) -> None:
-    """A drive that is about to be added is not in use at another place of this cluster. Raises DriveError, OSError."""
+    """Raises DriveError if this cluster uses a new drive at another place, and OSError if the drive cannot be read."""
     label = next(filter(is_in_use, read_labels(path).values()), None)
     if label is not None:
         raise DriveError(
@@ -98,9 +103,13 @@ def check_unused(path: Path, is_in_use: Callable[[Label], bool]) -> None:
 
 def _check(path: Path, fs: Fs) -> None:
     if not is_safe_name(path.name):
-        raise DriveError(f"{path}: its last part is the device's name: expected letters, digits and any of _.-~")
+        raise DriveError(
+            f"{path}: the directory name is the drive's name, and may contain only letters, digits and any of _.-~"
+        )
     if path.is_symlink():
-        raise DriveError(f"{path}: is a link, which rsync does not follow; name {path.resolve()} instead, or mount it")
+        raise DriveError(
+            f"{path}: is a symbolic link, which rsync does not follow; use {path.resolve()} instead, or mount it"
+        )
     try:
         check_directory(path, fs)
     except InitError as error:

@@ -1,7 +1,7 @@
-"""What must hold before a cluster directory is started; each thing that does not is one line for a human.
+"""Checks that run before a cluster directory is started. Each problem is one line for the user.
 
-Besides the settings: rings can be read and are of this cluster, and the hash secrets are those the data was written
-with (with others every path is wrong, and the cluster looks empty).
+The rings must be readable and belong to this cluster, and the hash secrets must be those with which the data was
+written. With other secrets every path would be wrong, and the cluster would appear empty.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ from objstore.wire.identity import cluster_id
 
 
 def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
-    """Rings that are missing, damaged, of a future version, or of other machines."""
+    """Yields a problem for each ring that is missing, damaged, of a newer format, or names none of the local
+    servers."""
     for name, role in _rings(cluster):
         path = cluster.swift_dir / f"{name}.ring.gz"
         try:
@@ -34,16 +35,17 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
         mine = {server.address for server in servers if server.role == role}
         if mine and not mine & known:
             yield (
-                f"{path}: this is the ring of another cluster: none of its devices has the address of an {role} here "
-                f"({_some(mine)}); it has {_some(known)}"
+                f"{path}: this is the ring of another cluster: none of its devices has the address of a local {role} "
+                f"({_some(mine)}); its addresses are {_some(known)}"
             )
 
 
 def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
-    """Some drive was written with other hash secrets, and none with these.
+    """Yields a problem if some drive was written with other hash secrets and none with these.
 
-    One drive that matches shows that swift.conf is right. A foreign drive beside it does not prevent the start: its
-    servers refuse it, and status names it."""
+    One matching drive shows that swift.conf is right. A foreign drive beside it does not prevent the start, because its
+    servers refuse it and status reports it.
+    """
     mismatch = ""
     for drive in sorted({path for server in servers if server.role not in FOR_PEOPLE for path in drive_paths(server)}):
         try:
@@ -56,12 +58,12 @@ def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str
     if mismatch:
         yield (
             f"{cluster.swift_dir / 'swift.conf'}: [swift-hash]: these secrets do not match the data in {mismatch} was "
-            "written with others; put the old swift.conf back, or mount the right drive there"
+            "written with other secrets; restore the old swift.conf, or mount the right drive there"
         )
 
 
 def _evidence(drive: Path, cluster: Cluster) -> Iterator[tuple[Path, bool]]:
-    """(file, whether it was written with these secrets)."""
+    """Yields a drive's labels and sampled files, each with whether it was written with this cluster's secrets."""
     for ring_name, label in read_labels(drive).items():
         yield drive / LABELS / ring_name, label.cluster == cluster_id(cluster.secrets)
     yield from sampled(drive, cluster.secrets)

@@ -1,4 +1,4 @@
-"""What `objstore status` knows of a cluster's other nodes: what the holder's agent told this node's agent last."""
+"""The state of the other nodes for `objstore status`, as this node's agent last received it from the coordinator."""
 
 from __future__ import annotations
 
@@ -13,43 +13,54 @@ from objstore.core.errors import DomainError
 from objstore.runtime.listen import shown
 
 ASK_S = 0.4
-"""Of the two seconds that status has: the agent is on this machine and answers from memory."""
+"""The share of status's two seconds that this request may take. The agent is local and responds from memory."""
 SILENT_S = 25.0
-"""Three rounds of the holder: a node, or the holder itself, that was not heard of for so long is named."""
+"""A node, including the coordinator, is reported once it has been unresponsive for this long, which is three rounds."""
 
 
 def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
-    """local: names of the nodes whose files have been looked at already. Raises nothing: a fault is a fact."""
+    """Returns the state of the nodes that are not in `local`. Errors are not raised, but reported in the result."""
     if not is_of_several(directory):
         return OtherNodes()
     try:
         client = connect(directory)
         facts = client.local_facts(ASK_S)
     except ChannelError as error:
-        return OtherNodes(unknown=(("", f"other nodes: the agent of this node does not answer: {error}"),))
+        return OtherNodes(
+            unknown=(("", f"the state of other nodes is unknown, because the local agent does not respond: {error}"),)
+        )
     except DomainError as error:
-        return OtherNodes(unknown=(("", f"other nodes: {error}"),))
-    answering = [
+        return OtherNodes(unknown=(("", f"the state of other nodes is unknown: {error}"),))
+    responsive = [
         node for node in facts.nodes if node.name not in local and node.age_s is not None and node.age_s <= SILENT_S
     ]
-    digests = {node.name: node.rings.digests for node in answering}
-    voteless = {node.name: node.voteless for node in answering}
-    holding = client.members.holding
-    where = f"{facts.holder} ({shown((holding.ip, holding.agent_port))})"
+    digests = {node.name: node.rings.digests for node in responsive}
+    voteless = {node.name: node.voteless for node in responsive}
+    coordinator = client.members.holding
+    where = f"{facts.holder} ({shown((coordinator.ip, coordinator.agent_port))})"
     return OtherNodes(digests, tuple(_unknown(facts, where)), voteless)
 
 
 def _unknown(facts: ClusterFacts, where: str) -> Iterator[tuple[str, str]]:
     if not facts.nodes:
-        yield facts.holder, f"other nodes: the holder of the rings, {where}, has not been heard of yet"
+        yield (
+            facts.holder,
+            f"the state of other nodes is unknown, because the ring coordinator, {where}, has not reported yet",
+        )
     elif facts.age_s > SILENT_S:
-        yield facts.holder, f"other nodes: the holder of the rings, {where}, is silent since {facts.age_s:.0f} s"
+        yield (
+            facts.holder,
+            (
+                f"the state of other nodes is unknown, because the ring coordinator, {where}, has not reported for "
+                f"{facts.age_s:.0f} s"
+            ),
+        )
         return
     for node in facts.nodes:
         if node.problem:
-            since = "" if node.age_s is None else f" (it answered {node.age_s:.0f} s ago)"
+            since = "" if node.age_s is None else f" (last response {node.age_s:.0f} s ago)"
             yield node.name, f"{node.problem}{since}"
         elif node.age_s is None or node.age_s > SILENT_S:
-            yield node.name, f"{node.name}: its agent does not answer"
+            yield node.name, f"{node.name}: its agent does not respond"
     for text in facts.foreign:
         yield facts.holder, text

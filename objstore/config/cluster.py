@@ -1,6 +1,6 @@
-"""swift.conf: the hash secrets, the storage policies and the limits that every server of a cluster shares.
+"""swift.conf: the hash secrets, storage policies and limits that all servers of a cluster share.
 
-Read as latin-1, so that a secret in any encoding keeps its bytes. See doc/formats/names.md.
+The file is read as Latin-1, so that a secret in any encoding keeps its bytes. See doc/formats/names.md.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _DEFAULT_LIMITS = Limits()
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """What swift.conf says, and where it was found (the rings lie beside it)."""
+    """The content of swift.conf, and its directory, which also holds the rings."""
 
     swift_dir: Path
     secrets: HashSecrets
@@ -39,56 +39,70 @@ class Cluster:
 
 @dataclass(frozen=True)
 class OwnSettings(Settings):
-    """[objstore]: what Swift does not know, and passes over. The same on every server."""
+    """Settings that are specific to objstore and that Swift ignores. They must be the same on every server."""
 
     consistency: str = setting(
         "available",
         choice("available", "strong"),
-        "strong: a read sees every acknowledged write; both need more than half of a partition's primaries.",
+        "With strong, a read sees every acknowledged write, and reads and writes need a majority of a partition's "
+        "primaries.",
     )
 
 
 @dataclass(frozen=True)
 class HashSettings(Settings):
-    """[swift-hash]: never change these once there is data."""
+    """The hash secrets. Never change them once the cluster has data."""
 
-    swift_hash_path_prefix: str = setting("", text, "Put before every path that is hashed. Secret.")
-    swift_hash_path_suffix: str = setting("", text, "Put after every path that is hashed. Secret.")
+    swift_hash_path_prefix: str = setting("", text, "A secret that is prepended to every path before hashing.")
+    swift_hash_path_suffix: str = setting("", text, "A secret that is appended to every path before hashing.")
 
 
 @dataclass(frozen=True)
 class PolicySettings(Settings):
-    """[storage-policy:N]: one section per policy; N is what is stored on disk and must never be used again."""
+    """Each storage policy has one section. Its index is stored on disk and must never be reused."""
 
-    name: str = setting("", text, "What clients say in X-Storage-Policy: letters, digits and dashes.")
+    name: str = setting("", text, "The name that clients use in X-Storage-Policy: letters, digits and dashes.")
     aliases: tuple[str, ...] = setting("", names, "Other names for the same policy.")
-    policy_type: str = setting("replication", choice("replication", "erasure_coding"), "How copies are kept.")
-    default: bool = setting("no", boolean, "The policy of containers that ask for none. One policy has it.")
-    deprecated: bool = setting("no", boolean, "No new containers; what is there stays readable and writable.")
+    policy_type: str = setting("replication", choice("replication", "erasure_coding"), "How redundancy is provided.")
+    default: bool = setting(
+        "no", boolean, "Use this policy for containers that request none. Exactly one policy is the default."
+    )
+    deprecated: bool = setting(
+        "no", boolean, "Refuse new containers with this policy. Existing ones stay readable and writable."
+    )
     diskfile_module: str = setting("", text, "The storage engine: empty or egg:swift#replication.fs.", advanced=True)
 
 
 @dataclass(frozen=True)
 class LimitSettings(Settings):
-    """[swift-constraints]: the same on every server; clients see them in /info."""
+    """Limits on requests. They must be the same on every server, and clients can read them at /info."""
 
-    max_file_size: int = setting(str(_DEFAULT_LIMITS.max_file_size), number(1), "Bytes of one object.")
-    max_meta_name_length: int = setting("128", number(1), "Bytes of one metadata name.")
-    max_meta_value_length: int = setting("256", number(1), "Bytes of one metadata value.")
-    max_meta_count: int = setting("90", number(1), "Metadata items of an object, container or account.")
-    max_meta_overall_size: int = setting("4096", number(1), "Bytes of all its metadata names and values.")
-    max_header_size: int = setting("8192", number(1), "Bytes of one header line.")
-    max_object_name_length: int = setting("1024", number(1), "Bytes of an object's name.")
-    max_container_name_length: int = setting("256", number(1), "Bytes of a container's name.")
-    max_account_name_length: int = setting("256", number(1), "Bytes of an account's name.")
-    container_listing_limit: int = setting("10000", number(1), "Most rows of one page of objects.")
-    account_listing_limit: int = setting("10000", number(1), "Most rows of one page of containers.")
-    extra_header_count: int = setting(
-        "0", number(0), "Headers that a request may have beyond 160; those of metadata do not count."
+    max_file_size: int = setting(str(_DEFAULT_LIMITS.max_file_size), number(1), "Maximum size of an object, in bytes.")
+    max_meta_name_length: int = setting("128", number(1), "Maximum length of a metadata name, in bytes.")
+    max_meta_value_length: int = setting("256", number(1), "Maximum length of a metadata value, in bytes.")
+    max_meta_count: int = setting(
+        "90", number(1), "Maximum number of metadata items on an object, container or account."
     )
-    valid_api_versions: tuple[str, ...] = setting("v1,v1.0", names, "What a path may begin with.", advanced=True)
+    max_meta_overall_size: int = setting(
+        "4096", number(1), "Maximum total size of its metadata names and values, in bytes."
+    )
+    max_header_size: int = setting("8192", number(1), "Maximum length of a header line, in bytes.")
+    max_object_name_length: int = setting("1024", number(1), "Maximum length of an object name, in bytes.")
+    max_container_name_length: int = setting("256", number(1), "Maximum length of a container name, in bytes.")
+    max_account_name_length: int = setting("256", number(1), "Maximum length of an account name, in bytes.")
+    container_listing_limit: int = setting("10000", number(1), "Maximum number of objects in one page of a listing.")
+    account_listing_limit: int = setting("10000", number(1), "Maximum number of containers in one page of a listing.")
+    extra_header_count: int = setting(
+        "0", number(0), "Number of request headers allowed in addition to 160. Metadata headers do not count."
+    )
+    valid_api_versions: tuple[str, ...] = setting(
+        "v1,v1.0", names, "The API versions with which a path may begin.", advanced=True
+    )
     auto_create_account_prefix: str = setting(
-        ".", text, "First character of accounts that the cluster makes for itself. Leave it.", advanced=True
+        ".",
+        text,
+        "The first character of the names of the cluster's internal accounts. Do not change it.",
+        advanced=True,
     )
 
     def limits(self) -> Limits:
@@ -97,16 +111,16 @@ class LimitSettings(Settings):
 
 
 def load_cluster(swift_dir: Path) -> Cluster:
-    """Read swift.conf of a directory. Raises ConfigError with everything that is wrong in it."""
+    """Reads swift.conf in a directory. Raises ConfigError with all its problems."""
     path = swift_dir / FILE_NAME
     ini = read_ini(path, encoding="latin-1")
     problems: list[ConfigProblem] = []
     secrets = _secrets(ini, problems)
     policies = _policies(ini, problems)
-    limits, wrong = LimitSettings.from_pairs(_pairs(ini, LIMITS_SECTION))
-    problems += located(wrong, str(path), LIMITS_SECTION)
-    own, wrong = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION))
-    problems += located(wrong, str(path), OWN_SECTION)
+    limits, invalid = LimitSettings.from_pairs(_pairs(ini, LIMITS_SECTION))
+    problems += located(invalid, str(path), LIMITS_SECTION)
+    own, invalid = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION))
+    problems += located(invalid, str(path), OWN_SECTION)
     if problems or secrets is None or policies is None:
         raise ConfigError(problems)
     return Cluster(swift_dir, secrets, policies, limits.limits(), own.consistency == "strong")
@@ -117,8 +131,8 @@ def _pairs(ini: IniFile, section: str) -> dict[str, str]:
 
 
 def _secrets(ini: IniFile, problems: list[ConfigProblem]) -> HashSecrets | None:
-    settings, wrong = HashSettings.from_pairs(_pairs(ini, HASH_SECTION))
-    problems += located(wrong, str(ini.path), HASH_SECTION)
+    settings, invalid = HashSettings.from_pairs(_pairs(ini, HASH_SECTION))
+    problems += located(invalid, str(ini.path), HASH_SECTION)
     try:
         return HashSecrets(
             settings.swift_hash_path_prefix.encode("latin-1"), settings.swift_hash_path_suffix.encode("latin-1")
@@ -130,8 +144,8 @@ def _secrets(ini: IniFile, problems: list[ConfigProblem]) -> HashSecrets | None:
                 HASH_SECTION,
                 "swift_hash_path_suffix",
                 "",
-                "a secret in it or in swift_hash_path_prefix",
-                "the same on every server of the cluster, and never changed",
+                "a secret in this key or in swift_hash_path_prefix",
+                "it must be the same on every server of the cluster, and must never change",
             )
         )
         return None
@@ -158,32 +172,32 @@ def _policies(ini: IniFile, problems: list[ConfigProblem]) -> Policies | None:
 def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy | None:
     match = POLICY_SECTION.fullmatch(section)
     if match is None:
-        problems.append(ConfigProblem(str(ini.path), section, "", "", "[storage-policy:N], N a whole number"))
+        problems.append(ConfigProblem(str(ini.path), section, "", "", "[storage-policy:N], where N is a whole number"))
         return None
     pairs = _pairs(ini, section)
     if pairs.get("policy_type", "").lower() == "erasure_coding":
         problems.append(
             ConfigProblem(
                 str(ini.path), section, "policy_type", "erasure_coding", "replication",
-                "erasure coding is not served by this version",
+                "this version does not support erasure coding",
             )
         )  # fmt: skip
         return None
-    settings, wrong = PolicySettings.from_pairs(pairs)
-    problems += located(wrong, str(ini.path), section)
+    settings, invalid = PolicySettings.from_pairs(pairs)
+    problems += located(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
     return Policy(index, settings.name, settings.aliases, settings.default, settings.deprecated, settings.policy_type)
 
 
 def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str, str]]:
-    """(key, value, expected) of what is wrong with a policy's names and engine."""
-    wrong = []
+    """Returns (key, value, expected) for each problem with a policy's names or storage engine."""
+    invalid = []
     for key, name in (("name", settings.name), *(("aliases", alias) for alias in settings.aliases)):
         if not _POLICY_NAME.fullmatch(name):
-            wrong.append((key, name, "letters, digits and dashes"))
+            invalid.append((key, name, "letters, digits and dashes"))
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
-            wrong.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
+            invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
     if settings.diskfile_module not in ("", "egg:swift#replication.fs", "egg:objstore#replication.fs"):
-        wrong.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
-    return wrong
+        invalid.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
+    return invalid

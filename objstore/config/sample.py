@@ -1,7 +1,7 @@
-"""The annotated samples in etc/, generated from the settings classes: python -m objstore.config.sample DIRECTORY
+"""The generator of the annotated samples in etc/: python -m objstore.config.sample DIRECTORY
 
-A sample shows every key, commented out, with its default; what stands uncommented is what a file needs at least. A test
-compares the files with what is generated here.
+A sample shows every key of the settings classes with its default, commented out. The uncommented lines are the minimum
+that a file needs. A test compares the files in etc/ with this module's output.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ _HEAD = """\
 # Generated from the settings classes (python -m objstore.config.sample etc); every key is shown with its default.
 """
 _TITLES = {
-    "proxy-server": "The proxy server: what clients talk to.",
+    "proxy-server": "The proxy server, to which clients connect.",
     "account-server": "The account server of a storage node.",
     "container-server": "The container server of a storage node.",
     "object-server": "The object server of a storage node.",
-    "console": "The browser console: pages for people, and what administrators ask of the cluster.",
-    "dispersion": "What objstore-dispersion-populate and objstore-dispersion-report need.",
-    "drive-audit": "What objstore-drive-audit looks for in the kernel's log.",
-    "swift": "swift.conf: what all servers of a cluster share. The same file on every machine. Read as latin-1.",
+    "console": "The browser console, which serves its pages and the administration API.",
+    "dispersion": "Settings of objstore-dispersion-populate and objstore-dispersion-report.",
+    "drive-audit": "Settings of objstore-drive-audit, which searches the kernel log for drive errors.",
+    "swift": "swift.conf: settings that all servers share. The file is the same on every node, and is read as Latin-1.",
 }
 _USERS = """
 # user_<account>_<user> = <key> [group ...]
@@ -45,7 +45,7 @@ _USERS = """
 
 
 def samples(known: Factories | None = None) -> dict[str, str]:
-    """File name to text, for every sample."""
+    """Returns the text of every sample, by file name."""
     factories = known or installed()
     texts = {f"{name}.conf-sample": _server(name, factories) for name in ROLE_PORTS if name != _CONSOLE}
     texts[f"{_CONSOLE}.conf-sample"] = _console(factories)
@@ -63,7 +63,7 @@ def _server(name: str, factories: Factories) -> str:
     parts.append(f"[pipeline:main]\npipeline = {' '.join(default_pipeline(app))}\n")
     parts.append(_paste_section(f"app:{name}", app, factories.settings_class(APP_GROUP, app)))
     parts += [_filter(each, factories) for each in filters if each.is_default]
-    parts.append("# Filters that do nothing until the pipeline names them.\n")
+    parts.append("# The following filters have no effect until they are added to the pipeline.\n")
     parts += [_filter(each, factories) for each in filters if not each.is_default]
     for daemon in factories.names(DAEMON_GROUP):
         if daemon.partition("-")[0] == app:
@@ -73,7 +73,7 @@ def _server(name: str, factories: Factories) -> str:
 
 
 def _console(factories: Factories) -> str:
-    """It has no filters."""
+    """Returns the console's sample, which has no filters."""
     server = _section("DEFAULT", ServerSettings, left_out=_STORAGE_KEYS)
     app = _paste_section("app:main", _CONSOLE, factories.settings_class(APP_GROUP, _CONSOLE))
     return "\n".join([_HEAD.format(title=_TITLES[_CONSOLE]), server, app])
@@ -102,14 +102,14 @@ def _paste_section(section: str, factory: str, settings: type[Settings] | None) 
 def _section(
     section: str, settings: type[Settings], lines: Sequence[str] = (), left_out: frozenset[str] = frozenset()
 ) -> str:
-    """A section's text: what the class says of itself, `lines` as they are, then every key."""
+    """Returns the text of a section: the class's docstring, the header, `lines` unchanged, and then every key."""
     text = list(_comment(_own_doc(settings)))
     text += [f"[{section}]", *lines]
     fields = [item for item in settings.keys().values() if item.name not in left_out and item.metadata["is_used"]]
     text += _keys(item for item in fields if not item.metadata["advanced"])
     advanced = [item for item in fields if item.metadata["advanced"]]
     if advanced:
-        text += ["", "# Seldom changed:", *_keys(iter(advanced))]
+        text += ["", "# Advanced settings:", *_keys(iter(advanced))]
     return "\n".join(text) + "\n"
 
 
@@ -122,7 +122,7 @@ def _keys(fields: Iterator[dataclasses.Field[object]]) -> Iterator[str]:
 
 
 def _own_doc(settings: type[Settings]) -> str:
-    """The docstring of a class; '' for the one that dataclass generates."""
+    """Returns the docstring of a class, or '' if it is the one that dataclass generates."""
     doc = settings.__doc__ or ""
     if settings is Settings or doc.startswith(f"{settings.__name__}("):
         return ""
@@ -134,7 +134,7 @@ def _comment(text: str) -> Iterator[str]:
 
 
 def main(argv: Sequence[str]) -> int:
-    """Write all samples into a directory."""
+    """Writes all samples to a directory."""
     if len(argv) != 1:
         print("usage: python -m objstore.config.sample DIRECTORY", file=sys.stderr)
         return 2
