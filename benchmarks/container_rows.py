@@ -35,7 +35,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Node
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock

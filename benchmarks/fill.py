@@ -4,7 +4,7 @@
 
 Every name is on all its primaries: objects and tombstones, their rows in containers, containers in the one account,
 which knows their counts. Suffix hashes are there, too, and what replicators remember of copies that were found equal
-(replication/agreements.py): to have them compare everything once takes longer than all the rest.
+(replication/in_sync_cache.py): to have them compare everything once takes longer than all the rest.
 """
 
 from __future__ import annotations
@@ -23,23 +23,25 @@ from pathlib import Path
 from objstore.cluster.directory import DEVICE, ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
-from objstore.db import account, container, on_disk
+from objstore.db import on_disk
+from objstore.db.account import broker
 from objstore.db.connection import connect
+from objstore.db.container import broker as container
 from objstore.db.kind import Kind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.replication.agreements import Agreements
-from objstore.ring.fileformat import load
+from objstore.replication.in_sync_cache import Agreements
+from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Node, Ring
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.runtime.stamps import SETTLED_S
-from objstore.storage.disk import DiskEngine
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.partitions import PartitionPlaces
+from objstore.runtime.disk.change_tokens import SETTLED_S
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.partitions import PartitionPlaces
 
 ACCOUNT = "AUTH_admin"
 BODY = b"0123456789abcdef" * 64
@@ -190,10 +192,10 @@ class _Disks:
             rows.append(ContainerRow(f"c{number:06d}", now.internal, "0", live, live * len(BODY), 0, 0))
 
         def initialize(connection: sqlite3.Connection, new_id: str) -> None:
-            account.initialize(connection, ACCOUNT, now, now, new_id, {})
+            broker.initialize(connection, ACCOUNT, now, now, new_id, {})
             merge_container_rows(connection, rows)
 
-        self.add_database(account.KIND, (ACCOUNT,), initialize)
+        self.add_database(broker.KIND, (ACCOUNT,), initialize)
 
     def places(self, node: str) -> PartitionPlaces:
         return PartitionPlaces(Devices(self._directory.nodes / node, False), HastyFs())

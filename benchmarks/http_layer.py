@@ -24,8 +24,8 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from objstore.http.client import ConnectionPool, request
-from objstore.http.server import Server, ServerLimits
+from objstore.http.client.api import ConnectionPool, request
+from objstore.http.server.listener import Server, ServerLimits
 from objstore.runtime import green
 
 ANSWER = bytes(4096)

@@ -28,7 +28,7 @@ from benchmarks.cpu import cpu_s
 from benchmarks.fill import Contents, fill
 from objstore.cluster.directory import DEVICE, ClusterDirectory
 from objstore.daemon import recon
-from objstore.runtime import control
+from objstore.runtime.process import control
 
 BUDGET_MB = 700
 BUDGET_PERCENT = 3.0
@@ -37,7 +37,7 @@ BUDGET_BACK_S = 60.0
 _SETTLE_S = 12.0
 _SETTLE_MAX_S = 3600.0
 _BETWEEN_LOSSES_S = 110.0
-"""After a loss the patrol rests, and the files that mend it would hide the next one (replication/patrol.py)."""
+"""After a loss the patrol rests, and the files that mend it would hide the next one (replication/scrub.py)."""
 _JOBS_AT_REST = {"account-replicator": 3, "container-replicator": 3, "object-replicator": 3, "container-updater": 20}
 """Jobs of a pass, when all but a few partitions are known to be equal everywhere and accounts know their containers."""
 

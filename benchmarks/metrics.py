@@ -18,10 +18,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, TextIO
 
-from objstore.http.environ import Environ, StartResponse, WSGIApp
-from objstore.http.request_counts import RequestCounts
-from objstore.http.server import Server
-from objstore.middleware.proxy_logging import ProxyLogging, ProxyLoggingSettings
+from objstore.http.server.listener import Server
+from objstore.http.telemetry.request_counts import RequestCounts
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from objstore.object.app import app_factory
 from tests.support.http import RawClient, running_server
 from tests.support.storage_nodes import StorageNodes

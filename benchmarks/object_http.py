@@ -25,9 +25,9 @@ from pathlib import Path
 
 from benchmarks.object_server import Bench
 from objstore.core.timestamp import Timestamp
-from objstore.http.client import ConnectionPool, chunk_head
-from objstore.http.environ import Environ, StartResponse, WSGIApp
-from objstore.http.server import Server
+from objstore.http.client.api import ConnectionPool, chunk_head
+from objstore.http.server.listener import Server
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.green import spawn
 

@@ -27,11 +27,11 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
-from objstore.http.dispatch import BackendApp
+from objstore.http.wsgi.dispatch import BackendApp
 from objstore.object.app import build
-from objstore.object.delivery import ContainerReplica
 from objstore.object.settings import ObjectServerSettings
-from objstore.object.update import Delivery
+from objstore.object.updates.container_updates import Delivery
+from objstore.object.updates.delivery import ContainerReplica
 from objstore.wire.container_update import ContainerUpdate
 
 SMALL, LARGE = 4096, 64 << 20

@@ -15,25 +15,25 @@ from typing import Any
 from objstore.cache.memory import MemoryCache
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.limits import Limits
-from objstore.http import environ as keys
-from objstore.http.environ import Environ, Outcome, WSGIApp
-from objstore.http.request import Request
-from objstore.http.subrequest import BytesInput
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, Outcome, WSGIApp
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.subrequest import BytesInput
+from objstore.middleware.auth.tempauth.filter import Tempauth
+from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.cache import Cache
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.copy import Copy
-from objstore.middleware.dlo import Dlo, DloSettings
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
-from objstore.middleware.healthcheck import Healthcheck, HealthcheckSettings
 from objstore.middleware.listing_formats import ListingFormats
-from objstore.middleware.proxy_logging import ProxyLogging, ProxyLoggingSettings
-from objstore.middleware.slo.filter import Slo
-from objstore.middleware.slo.settings import SloSettings
-from objstore.middleware.symlink import Symlink, SymlinkSettings
-from objstore.middleware.tempauth import Tempauth
-from objstore.middleware.tempauth_settings import TempauthSettings
-from objstore.middleware.versioning.filter import VersionedWrites
-from objstore.middleware.versioning.settings import VersionedWritesSettings
+from objstore.middleware.monitoring.healthcheck import Healthcheck, HealthcheckSettings
+from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
+from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.dlo import Dlo, DloSettings
+from objstore.middleware.objects.slo.filter import Slo
+from objstore.middleware.objects.slo.settings import SloSettings
+from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.middleware.objects.versioning.filter import VersionedWrites
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 
 HEADERS = [
     ("Content-Type", "application/octet-stream"),

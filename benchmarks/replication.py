@@ -31,12 +31,12 @@ from benchmarks.cpu import cpu_s
 from benchmarks.fill import HastyFs
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
-from objstore.storage.disk import DiskEngine
-from objstore.storage.layout import ObjectAddress
+from objstore.runtime.disk.devices import Devices
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.layout import ObjectAddress
 from tests.support.cluster import Cluster, like_a_newcomers
 
 REPOSITORY = Path(__file__).parents[1]

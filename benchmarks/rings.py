@@ -20,10 +20,10 @@ from itertools import islice
 from pathlib import Path
 from random import Random
 
-from objstore.ring.builder import RingBuilder
-from objstore.ring.fileformat import load, save
+from objstore.ring.builder.new_device import NewDevice
+from objstore.ring.builder.state import RingBuilder
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
-from objstore.ring.new_device import NewDevice
 
 REGIONS, ZONES, DEVICES, NEW_DEVICES = 3, 4, 1000, 10
 PART_POWER, REPLICAS = 16, 3
@@ -127,7 +127,7 @@ def building(directory: Path) -> Iterator[Figure]:
 # Runs in a process of its own, so that the memory of building does not hide that of loading.
 _LOADER = """
 import gc, json, sys, time
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 def private_kb():
     return sum(int(line.split()[1]) for line in open("/proc/self/smaps_rollup") if line.startswith("Private_"))
 gc.collect()

@@ -21,7 +21,7 @@ from typing import TextIO
 
 from benchmarks.fill import Contents, fill
 from objstore.config.cluster import load_cluster
-from objstore.middleware.metrics import metrics_token
+from objstore.middleware.monitoring.metrics import metrics_token
 from tests.support.cluster import Cluster
 
 BUDGET_MS = 5.0

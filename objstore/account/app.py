@@ -11,10 +11,10 @@ from objstore.account.settings import AccountServerSettings
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.settings import reads
-from objstore.db.account import KIND
-from objstore.dbserver.node import DatabaseNode
-from objstore.http.dispatch import BackendApp, Handler
-from objstore.replication.db_level import DatabaseLevels
+from objstore.db.account.broker import KIND
+from objstore.dbserver.server import DatabaseNode
+from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.replication.databases.read_repair import DatabaseLevels
 from objstore.runtime.clock import Clock, SystemClock
 
 logger = logging.getLogger("objstore.account")

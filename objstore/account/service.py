@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.core import metadata_headers
+from objstore.core.http import metadata_headers
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.account import AccountBroker
-from objstore.dbserver.node import DatabaseNode
-from objstore.http.request import Request
+from objstore.db.account.broker import AccountBroker
+from objstore.dbserver.server import DatabaseNode
+from objstore.http.wsgi.request import Request
 
 META_PREFIX = "x-account-meta-"
 KEPT_PREFIXES = (META_PREFIX, "x-account-sysmeta-")

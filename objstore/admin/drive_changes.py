@@ -13,8 +13,7 @@ from typing import Any
 
 from objstore.admin import journal, node_removal
 from objstore.admin.rings import Rings
-from objstore.cluster.change_plan import ChangePlan, Usage
-from objstore.cluster.changes import (
+from objstore.cluster.rebalance.changes import (
     AddDrives,
     Change,
     Continue,
@@ -26,9 +25,10 @@ from objstore.cluster.changes import (
     RemoveNode,
     ReplaceDrive,
 )
-from objstore.cluster.local_drives import Look
-from objstore.cluster.new_rings import WEIGHT
-from objstore.cluster.node_addresses import devices_of, name_of
+from objstore.cluster.rebalance.local_drives import Look
+from objstore.cluster.rebalance.node_addresses import devices_of, name_of
+from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.setup.new_rings import WEIGHT
 from objstore.core.errors import DomainError
 from objstore.ring.model import Device
 

@@ -15,7 +15,7 @@ import shlex
 from collections.abc import Mapping
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.runtime.logs import LineRecord, RotatedFile
+from objstore.runtime.telemetry.logs import LineRecord, RotatedFile
 
 _ROLE = "changes"
 

@@ -6,14 +6,14 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from objstore.cluster import removed_nodes
-from objstore.cluster.changes import AddDrives, Change, RemoveNode
-from objstore.cluster.client import is_of_several
+from objstore.cluster.agent.client import is_of_several
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.servers import is_in_rings
+from objstore.cluster.local import removed_nodes
+from objstore.cluster.local.servers import is_in_rings
+from objstore.cluster.rebalance.changes import AddDrives, Change, RemoveNode
 from objstore.core.errors import DomainError
-from objstore.runtime import control
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process import control
 
 _JOURNAL_ENTRY = re.compile(r'did="(node remove|drive add) ([^\s"]+)')
 

@@ -8,9 +8,9 @@ from typing import Protocol
 from objstore.admin import journal
 from objstore.admin.rings import Rings
 from objstore.admin.supervisor import ask_supervisor
-from objstore.cluster.client import HolderClient, connect, is_of_several
+from objstore.cluster.agent.client import HolderClient, connect, is_of_several
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
-from objstore.cluster.holder import Holder
+from objstore.cluster.rebalance.coordinator import Holder
 from objstore.core.errors import DomainError
 
 

@@ -8,10 +8,10 @@ from typing import Protocol
 
 from objstore.admin import drive_changes
 from objstore.admin.drive_changes import ChangeRequest, Wanted
-from objstore.admin.remote import Console
+from objstore.admin.remote.client import Console
 from objstore.admin.rings import Rings
-from objstore.cluster.change_plan import ChangePlan, plan_from_json
-from objstore.cluster.changes import NodeAddress, address_from_json
+from objstore.cluster.rebalance.changes import NodeAddress, address_from_json
+from objstore.cluster.rebalance.plan import ChangePlan, plan_from_json
 from objstore.cluster.strict_json import Fields
 
 _NODES_MAX = 10_000

@@ -10,21 +10,21 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from objstore.cluster.admission import address_of
-from objstore.cluster.change_plan import Usage
-from objstore.cluster.changes import NodeAddress
-from objstore.cluster.client import HolderClient, connect, is_of_several
+from objstore.cluster.agent.admission import address_of
+from objstore.cluster.agent.client import HolderClient, connect, is_of_several
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.holder import Holder, Planner
-from objstore.cluster.local_drives import LocalDrives, Look
-from objstore.cluster.members import Member
-from objstore.cluster.node_addresses import of_servers
-from objstore.cluster.node_state import ClusterFacts
-from objstore.cluster.ring_manifest import RING_SUFFIX
-from objstore.cluster.servers import PROXY_NODE, ServerFile, glance, read_servers
-from objstore.cluster.usage import measured
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, glance, read_servers
+from objstore.cluster.rebalance.changes import NodeAddress
+from objstore.cluster.rebalance.coordinator import Holder, Planner
+from objstore.cluster.rebalance.local_drives import LocalDrives, Look
+from objstore.cluster.rebalance.node_addresses import of_servers
+from objstore.cluster.rebalance.plan import Usage
+from objstore.cluster.rebalance.usage import measured
+from objstore.cluster.state.members import Member
+from objstore.cluster.state.node_state import ClusterFacts
+from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.core.errors import DomainError
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Ring
 
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from objstore.config.factories import used
 from objstore.config.inifile import Entry, read_ini
-from objstore.core.saved_text import decoded
-from objstore.runtime.fs import Fs
+from objstore.core.text_files import decoded
+from objstore.runtime.disk.fs import Fs
 
 
 class SectionFile:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.core.errors import DomainError
-from objstore.runtime import control
+from objstore.runtime.process import control
 
 
 class NotDone(DomainError):

@@ -11,7 +11,7 @@ import time
 from collections.abc import Sequence
 
 from objstore.runtime import green
-from objstore.runtime.addresses import SocketAddress, addresses_of, in_turn
+from objstore.runtime.net.resolver import SocketAddress, addresses_of, in_turn
 
 DEFAULT_PORT = 11211
 _RECEIVE_BYTES = 65536

@@ -13,7 +13,7 @@ from typing import Any
 
 
 class MemoryCache:
-    """A CacheService (http/environ.py)."""
+    """A CacheService (http/wsgi/environ.py)."""
 
     is_shared = False
 

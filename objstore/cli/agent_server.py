@@ -13,14 +13,15 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
-from objstore.cli import agent
+from objstore.cli.cluster.arguments import directory_of
 from objstore.cli.main import run_command
-from objstore.cli.place import directory_of
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
-from objstore.runtime import logs, process
-from objstore.runtime.supervisor import CannotStart, Options, Supervisor
-from objstore.runtime.worker import Program
+from objstore.node import agent
+from objstore.runtime.process import current
+from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.worker import Program
+from objstore.runtime.telemetry import logs
 
 _EPILOG = """\
 example:
@@ -65,7 +66,7 @@ def _serve(directory: ClusterDirectory) -> int:
             )
         return [program]
 
-    process.set_title(agent.ROLE, "-", str(directory.root))
+    current.set_title(agent.ROLE, "-", str(directory.root))
     logs.log_to_stderr()
     try:
         # rsync keeps its lock files here. `objstore up` creates this directory itself.

@@ -22,21 +22,22 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
-from objstore.cli.daemons import DaemonPlan, plans, role_of, runner, serve, shares
 from objstore.cli.main import run_command
-from objstore.cli.serve import open_log, priority_of
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
-from objstore.cluster.servers import read_server
+from objstore.cluster.local.servers import read_server
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.daemon.pass_ import FAILURES, PassReport, Scope
 from objstore.daemon.worker_share import WorkerShare
-from objstore.runtime import green, process
-from objstore.runtime.children import results_of
-from objstore.runtime.priority import take
-from objstore.runtime.process_table import ONCE
-from objstore.runtime.supervisor import CannotStart, Options, Supervisor
-from objstore.runtime.worker import Program
+from objstore.node.daemons import DaemonPlan, plans, role_of, runner, serve, shares
+from objstore.node.serve import open_log, priority_of
+from objstore.runtime import green
+from objstore.runtime.process import current
+from objstore.runtime.process.children import results_of
+from objstore.runtime.process.priority import take
+from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.table import ONCE
+from objstore.runtime.process.worker import Program
 
 _log = logging.getLogger("objstore.daemon")
 _GRACE_S = 1.3
@@ -109,7 +110,7 @@ def _numbers(text: str) -> frozenset[int]:
 
 def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Terminal) -> int:
     plan = read()
-    process.set_title(name, "-", f"{plan.server.ini.path}{ONCE}")
+    current.set_title(name, "-", f"{plan.server.ini.path}{ONCE}")
     open_log(plan.server, None)
     for problem in take(priority_of(plan.settings)):
         _log.warning("%s", problem)
@@ -161,7 +162,7 @@ def _merge_reports(results: Sequence[dict[str, Any] | None]) -> PassReport:
 def _supervise(name: str, read: Callable[[], DaemonPlan], scope: Scope) -> int:
     first = read()
     title = str(first.server.ini.path)
-    process.set_title(name, "-", title)
+    current.set_title(name, "-", title)
 
     def programs() -> list[Program]:
         try:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from objstore.cluster.servers import ServerFile
-from objstore.runtime.listen import shown
+from objstore.cluster.local.servers import ServerFile
+from objstore.runtime.net.listen import shown
 
 _LOOPBACK_FOR_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1", "": "127.0.0.1"}
 

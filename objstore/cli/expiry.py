@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from objstore.middleware.tempurl_link import parse_expiry
+from objstore.middleware.signed.tempurl_signature import parse_expiry
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
 _DURATION = re.compile(r"([1-9][0-9]{0,6})([smhdw])", re.ASCII)

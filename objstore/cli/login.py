@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from objstore.admin.user_file import UserFile
+from objstore.admin.users.user_file import UserFile
 from objstore.cli.endpoint import endpoint
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
@@ -24,8 +24,8 @@ from objstore.client.connections import Trust
 from objstore.client.login import Given, KeystoneV3, Login, PasswordV1
 from objstore.client.session import Session
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.servers import read_server
-from objstore.runtime.fs import Fs
+from objstore.cluster.local.servers import read_server
+from objstore.runtime.disk.fs import Fs
 
 _NO_CLUSTER = (
     "no cluster was specified; use one of:",

@@ -13,10 +13,10 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TextIO
 
+from objstore.cli.parsing import parsed
 from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
-from objstore.cli.words import parsed
 from objstore.config.errors import EX_CONFIG, ConfigError
-from objstore.core.saved_text import NotThisText
+from objstore.core.text_files import NotThisText
 
 COMMANDS = {
     "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
@@ -42,6 +42,7 @@ COMMANDS = {
     "access": "show a user's permissions on a container or an object, and the rule behind each",
     "share": "grant, list and revoke access to a container for other users or the public",
 }
+_OBJECT_COMMANDS = frozenset({"ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"})
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
@@ -63,7 +64,7 @@ def main(
     argv = list(sys.argv[1:] if argv is None else argv)
     if not argv or argv[0] not in COMMANDS:
         return _usage(argv, terminal)
-    command = importlib.import_module(f"objstore.cli.{argv[0].replace('-', '_')}")
+    command = importlib.import_module(_module_of(argv[0]))
     parser = argparse.ArgumentParser(
         prog=f"objstore {argv[0]}",
         description=COMMANDS[argv[0]],
@@ -96,6 +97,12 @@ def run_command(run: Callable[[], int], terminal: Terminal) -> int:
     except BrokenPipeError:
         stop_writing()
         return OK
+
+
+def _module_of(command: str) -> str:
+    if command == "doctor":
+        return "objstore.cli.doctor.command"
+    return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"
 
 
 def _usage(argv: Sequence[str], terminal: Terminal) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from objstore.admin.section_file import SectionFile
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from objstore.s3.settings import S3Settings
 
 

@@ -14,18 +14,18 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
-from objstore.cli.assembly import completed
 from objstore.cli.main import run_command
-from objstore.cli.serve import open_log, programs, tls_context
 from objstore.cli.terminal import CommandError, Terminal
-from objstore.cluster.preflight import ring_problems
-from objstore.cluster.servers import ServerFile, read_server
+from objstore.cluster.health.preflight import ring_problems
+from objstore.cluster.local.servers import ServerFile, read_server
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.server import ROLE_PORTS
-from objstore.runtime import process
-from objstore.runtime.supervisor import CannotStart, Options, Supervisor
-from objstore.runtime.worker import Program
+from objstore.node.assembly import completed
+from objstore.node.serve import open_log, programs, tls_context
+from objstore.runtime.process import current
+from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.worker import Program
 
 _EPILOG = """\
 example:
@@ -67,7 +67,7 @@ def _serve(role: str, path: Path) -> int:
 def _supervise(role: str, path: Path) -> int:
     """Runs the supervisor and returns its exit code. Raises ConfigError or CannotStart."""
     first = _checked(path, role)
-    process.set_title(role, "-", str(path))
+    current.set_title(role, "-", str(path))
 
     def plan() -> list[Program]:
         try:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TextIO
 
 from objstore.config.errors import EX_CONFIG
-from objstore.core.saved_text import NotThisText, decoded
+from objstore.core.text_files import NotThisText, decoded
 
 OK = 0
 FAILED = 1

@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, TextIO
 
 from objstore.cli.main import run_command
+from objstore.cli.parsing import parsed
 from objstore.cli.terminal import Terminal
-from objstore.cli.words import parsed
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from objstore.client.errors import ClientError, Stopped
-from objstore.runtime.client_tls import client_context
+from objstore.runtime.net.client_tls import client_context
 
 TIMEOUT_S = 60.0
 """The timeout of each socket operation, not of a whole request."""

@@ -54,7 +54,8 @@ class ClusterDirectory:
 
     @property
     def request_history(self) -> Path:
-        """The file with the local proxy's request statistics for the last 24 hours (http/request_history.py)."""
+        """The file with the local proxy's request statistics for the last 24 hours
+        (http/telemetry/request_history.py)."""
         return self.root / "cache" / "requests.day"
 
     @property

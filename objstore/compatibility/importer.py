@@ -19,7 +19,8 @@ from typing import Any
 from objstore.compatibility.moved_names import ATTRIBUTES, COMMANDS, MODULES, NAMES
 
 _NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
-"""The old module paths that are packages now, such as objstore.cli.doctor. They offer the names of the old module."""
+"""The old module paths that are packages now, such as objstore.cli.doctor.command. They offer the names of the old
+module."""
 _AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES)
 _COMMAND_SOURCE = """\
 import sys

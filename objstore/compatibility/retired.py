@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from objstore.core.errors import DeviceUnavailable
-from objstore.object.body import BodyChecker, Quarantine, verified_bytes
-from objstore.runtime.device_threads import DeviceThreads
+from objstore.object.response_body import BodyChecker, Quarantine, verified_bytes
+from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import StoredObject
 
 T = TypeVar("T")

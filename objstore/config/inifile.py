@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.core.saved_text import NotThisText, decoded
+from objstore.core.text_files import NotThisText, decoded
 
 DEFAULT = "DEFAULT"
 _HEADER = re.compile(r"\[(?P<name>[^]]+)\]")

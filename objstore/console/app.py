@@ -17,18 +17,18 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from objstore import __version__
-from objstore.admin.moves import Pace
-from objstore.admin.refusals import refusal_to_json
-from objstore.admin.user_file import UserError
-from objstore.cluster.device_changes import ChangeRefused
+from objstore.admin.remote.errors import refusal_to_json
+from objstore.admin.reports.moves import Pace
+from objstore.admin.users.user_file import UserError
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.servers import PROXY_NODE, glance_at
+from objstore.cluster.local.servers import PROXY_NODE, glance_at
+from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console import cluster_requests, drive_requests, node_requests, user_requests
-from objstore.console.asked import Asked, Refused
+from objstore.console.api import cluster, drives, nodes, users
+from objstore.console.api.request import Asked, Refused
 from objstore.console.callers import Callers
 from objstore.console.endpoint import Endpoint
 from objstore.console.keystone_login import KeystoneLogin
@@ -36,12 +36,12 @@ from objstore.console.page_files import PageFiles
 from objstore.console.settings import ConsoleSettings
 from objstore.core.errors import BodyTooLarge, DomainError
 from objstore.core.names import text_of
-from objstore.http.environ import Environ, StartResponse
-from objstore.http.errors import status_of
-from objstore.http.request import Request
-from objstore.http.response import JSON, Response
 from objstore.http.status import HTTPStatus
-from objstore.middleware.tempurl_link import signed_query
+from objstore.http.wsgi.environ import Environ, StartResponse
+from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response
+from objstore.middleware.signed.tempurl_signature import signed_query
 from objstore.runtime.green import ThreadPool, monotonic
 
 _BODY_MAX = 16_384
@@ -154,27 +154,27 @@ ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, Request], Response]] = {
     ("POST", "/api/v1/links"): ConsoleApp.link,
 }
 ADMINISTRATION: Mapping[tuple[str, str], Callable[[Asked], object]] = {
-    ("GET", "/api/v1/cluster"): cluster_requests.status,
-    ("GET", "/api/v1/requests"): cluster_requests.requests,
-    ("GET", "/api/v1/requests/MINUTES"): cluster_requests.requests,
-    ("GET", "/api/v1/rings"): cluster_requests.rings,
-    ("GET", "/api/v1/processes"): cluster_requests.processes,
-    ("POST", "/api/v1/steps"): node_requests.pause,
-    ("POST", "/api/v1/nodes/NODE"): node_requests.hold_or_start,
-    ("POST", "/api/v1/node-tokens"): node_requests.make_token,
-    ("POST", "/api/v1/holder"): node_requests.take_over,
-    ("POST", "/api/v1/cluster-keys"): node_requests.rotate_key,
-    ("POST", "/api/v1/drive-plans"): drive_requests.plan,
-    ("POST", "/api/v1/drive-changes"): drive_requests.apply,
-    ("GET", "/api/v1/users"): user_requests.listed,
-    ("POST", "/api/v1/users"): user_requests.make,
-    ("PUT", "/api/v1/users/USER"): user_requests.change_groups,
-    ("POST", "/api/v1/users/USER"): user_requests.change_key,
-    ("DELETE", "/api/v1/users/USER"): user_requests.remove,
-    ("POST", "/api/v1/user-pushes"): user_requests.push,
-    ("POST", "/api/v1/token-keys"): user_requests.rotate_tokens,
-    ("POST", "/api/v1/access-keys"): user_requests.make_access_key,
-    ("DELETE", "/api/v1/access-keys/ID"): user_requests.revoke_access_key,
+    ("GET", "/api/v1/cluster"): cluster.status,
+    ("GET", "/api/v1/requests"): cluster.requests,
+    ("GET", "/api/v1/requests/MINUTES"): cluster.requests,
+    ("GET", "/api/v1/rings"): cluster.rings,
+    ("GET", "/api/v1/processes"): cluster.processes,
+    ("POST", "/api/v1/steps"): nodes.pause,
+    ("POST", "/api/v1/nodes/NODE"): nodes.hold_or_start,
+    ("POST", "/api/v1/node-tokens"): nodes.make_token,
+    ("POST", "/api/v1/holder"): nodes.take_over,
+    ("POST", "/api/v1/cluster-keys"): nodes.rotate_key,
+    ("POST", "/api/v1/drive-plans"): drives.plan,
+    ("POST", "/api/v1/drive-changes"): drives.apply,
+    ("GET", "/api/v1/users"): users.listed,
+    ("POST", "/api/v1/users"): users.make,
+    ("PUT", "/api/v1/users/USER"): users.change_groups,
+    ("POST", "/api/v1/users/USER"): users.change_key,
+    ("DELETE", "/api/v1/users/USER"): users.remove,
+    ("POST", "/api/v1/user-pushes"): users.push,
+    ("POST", "/api/v1/token-keys"): users.rotate_tokens,
+    ("POST", "/api/v1/access-keys"): users.make_access_key,
+    ("DELETE", "/api/v1/access-keys/ID"): users.revoke_access_key,
 }
 """The routes for cluster administrators. A last segment in capitals matches any text."""
 _WITH_NAMES = {path.rpartition("/")[0]: path for _, path in ADMINISTRATION if path.rpartition("/")[2].isupper()}

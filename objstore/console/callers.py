@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from objstore.authz.identity import IDENTITY, Identity
 from objstore.config.inifile import IniFile
 from objstore.config.loader import load_filters
 from objstore.config.report import pipeline
-from objstore.http.environ import REMOTE_USER, RESELLER, Environ, StartResponse, WSGIApp
-from objstore.http.identity import IDENTITY, Identity
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, StartResponse, WSGIApp
 from objstore.middleware.pipeline import canonical
 
 _FILTERS = ("memcache", "authtoken", "keystoneauth", "ldapauth", "tempauth")

@@ -10,10 +10,10 @@ from objstore.client.login import Answer, KeystoneV3
 from objstore.cluster.strict_json import Fields
 from objstore.config.inifile import IniFile
 from objstore.config.report import pipeline, section_of
-from objstore.console.asked import Refused
-from objstore.http.outgoing import Outgoing, ServiceError
+from objstore.console.api.request import Refused
+from objstore.http.client.external import Outgoing, ServiceError
 from objstore.http.status import HTTPStatus
-from objstore.middleware.keystone.authtoken_settings import AuthtokenSettings
+from objstore.middleware.auth.keystone.authtoken_settings import AuthtokenSettings
 from objstore.middleware.pipeline import canonical
 
 _TEXT_MAX = 255

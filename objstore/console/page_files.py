@@ -15,10 +15,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from importlib import resources
 
-from objstore.core.conditional import Conditions, Verdict
-from objstore.http.request import Request
-from objstore.http.response import Response
+from objstore.core.http.conditional import Conditions, Verdict
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
 
 _FRONT, _FRONT_FILE = "/", "index.html"
 _NAMED = re.compile(r'\b(href|src)="([a-z_]+\.[a-z]+)"')

@@ -12,13 +12,13 @@ import logging
 import os
 from collections.abc import Callable, Sequence
 
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.names import BackendPath, quoted, text_of
-from objstore.db.container import ContainerInfo
-from objstore.db.shards import is_root
-from objstore.http.client import ConnectTimedOut, PeerError, PeerTimedOut
-from objstore.http.request import Request
+from objstore.db.container.broker import ContainerInfo
+from objstore.db.container.shards import is_root
+from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime import green
 from objstore.wire import update_targets

@@ -13,25 +13,25 @@ from objstore.config.settings import reads
 from objstore.config.sync_realms import LiveRealms
 from objstore.container.account_update import AccountUpdates, Send
 from objstore.container.handlers import put, read, replicate, rows, shards
-from objstore.container.reports import Reports
+from objstore.container.reporter import Reports
 from objstore.container.service import ContainerService
 from objstore.container.settings import ContainerServerSettings
 from objstore.container.shard_upkeep import ShardUpkeep
-from objstore.db.container import KIND
-from objstore.dbserver.node import DatabaseNode
-from objstore.http.client import ConnectionPool, request
-from objstore.http.dispatch import BackendApp, Handler
-from objstore.http.request import Request
-from objstore.http.response import Response
+from objstore.db.container.broker import KIND
+from objstore.dbserver.server import DatabaseNode
+from objstore.http.client.api import ConnectionPool, request
+from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.replication.db_level import DatabaseLevels
+from objstore.replication.databases.read_repair import DatabaseLevels
 from objstore.ring import local
 from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock, SystemClock
-from objstore.runtime.listen import shown
-from objstore.runtime.netinfo import local_addresses
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.runtime.net.listen import shown
 from objstore.wire import shard_range
 from objstore.wire.update_targets import Target, targets_of
 

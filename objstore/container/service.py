@@ -7,17 +7,17 @@ from dataclasses import dataclass
 
 from objstore.config.sync_realms import LiveRealms
 from objstore.container.account_update import AccountUpdates, is_unacknowledged
-from objstore.container.reports import Reports
+from objstore.container.reporter import Reports
 from objstore.container.settings import ContainerServerSettings
-from objstore.core import metadata_headers
 from objstore.core.errors import BadRequest
+from objstore.core.http import metadata_headers
 from objstore.core.names import SHARDS_PREFIX, BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container import ContainerBroker, ContainerInfo
-from objstore.dbserver.node import DatabaseNode
-from objstore.http.request import Request
+from objstore.db.container.broker import ContainerBroker, ContainerInfo
+from objstore.dbserver.server import DatabaseNode
+from objstore.http.wsgi.request import Request
 from objstore.wire.container_change import may_create
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import Target

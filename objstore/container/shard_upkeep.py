@@ -21,9 +21,10 @@ from typing import Any
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
-from objstore.db import outbound, shards
-from objstore.db.container import SHARDED, ContainerBroker, ContainerInfo
+from objstore.db.container import shards
+from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerInfo
 from objstore.db.location import CONTAINERS
+from objstore.db.replication import outbound
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import Ring

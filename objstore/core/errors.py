@@ -1,4 +1,5 @@
-"""The domain errors that the lower layers raise. They carry fields but no status codes, which http/errors.py assigns.
+"""The domain errors that the lower layers raise. They carry fields but no status codes, which http/wsgi/errors.py
+assigns.
 
 Expected outcomes are returned as values. An error from this module ends the request or the job in which it occurs.
 """

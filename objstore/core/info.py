@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from objstore.core.headers import is_true
+from objstore.core.http.headers import is_true
 
 SHARDED_STATES = ("sharding", "sharded")
 _EMPTY: Mapping[str, str] = {}

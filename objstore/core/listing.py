@@ -18,8 +18,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.core.accept import best_match
 from objstore.core.errors import BadRequest
+from objstore.core.http.accept import best_match
 
 TEXT = "text/plain"
 JSON = "application/json"

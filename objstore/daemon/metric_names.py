@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from objstore.daemon.pass_ import FAILURES, Counts
-from objstore.runtime.metrics import Metric, counted, name_part, timed
+from objstore.runtime.telemetry.statsd import Metric, counted, name_part, timed
 
 _OF_DEVICE = "<device>"
 _DATABASE_REPLICATOR = {

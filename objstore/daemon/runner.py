@@ -6,9 +6,9 @@ threads run them. Between two passes the runner sleeps for the rest of the inter
 nodes of a cluster do not run in step. A pass that failed entirely is retried with exponential back-off, up to
 BACK_OFF_MAX_S.
 
-A drive that is out of service (runtime/drive_health.py) does not hold up the others. A job that waits for that drive is
-left running and counts as a failure. If job discovery waits for it, the pass is aborted and restarted without the
-drive.
+A drive that is out of service (runtime/disk/drive_health.py) does not hold up the others. A job that waits for that
+drive is left running and counts as a failure. If job discovery waits for it, the pass is aborted and restarted without
+the drive.
 
 After every pass, the runner writes the pass's own report to the recon file of the daemon's server type. It also writes
 an entry under the daemon's name to daemons.recon, which `objstore status` reads:
@@ -47,9 +47,9 @@ from objstore.daemon.totals import Totals
 from objstore.daemon.worker_share import WorkerShare, forgotten, merged_report
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.runtime.drive_health import DRIVES, Drive
-from objstore.runtime.metrics import Statsd
-from objstore.runtime.stalls import unless_stalled
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.disk.drive_health import DRIVES, Drive
+from objstore.runtime.telemetry.statsd import Statsd
 
 DRAWN_AT_ONCE = 64
 DRAWN_FOR_S = 0.05

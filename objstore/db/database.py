@@ -13,7 +13,7 @@ The account and container brokers are built on this module. It keeps these rules
   read waits for 0.1 s and then returns the committed state, because stale reads are allowed.
 - If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
 - The event loop only queues work and waits for it. Every system call runs in a thread of the drive
-  (runtime/device_threads.py), and every method raises DeviceUnavailable while the drive is out of service.
+  (runtime/disk/device_threads.py), and every method raises DeviceUnavailable while the drive is out of service.
 """
 
 from __future__ import annotations
@@ -28,8 +28,6 @@ from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
 from objstore.core.errors import Corrupt, DeviceUnavailable, InsufficientStorage, LockTimeout, NotFound
-from objstore.db import pending
-from objstore.db.appends import AppendGroups
 from objstore.db.connection import (
     BUSY_TIMEOUT_S,
     CACHE_KIB,
@@ -47,14 +45,16 @@ from objstore.db.connection import (
 )
 from objstore.db.kind import Kind
 from objstore.db.location import Location, device_path_of
+from objstore.db.pending import records as pending
+from objstore.db.pending.group_commit import AppendGroups
+from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
-from objstore.db.tail import Tail, Tails
 from objstore.runtime import green
-from objstore.runtime.device_threads import DeviceThreads
-from objstore.runtime.disk_errors import disk_errors
-from objstore.runtime.fs import Fs
-from objstore.runtime.gates import Gates
-from objstore.runtime.green_fs import GreenFs
+from objstore.runtime.concurrency.keyed_lock import Gates
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.green_fs import GreenFs
 
 P = ParamSpec("P")
 T = TypeVar("T")

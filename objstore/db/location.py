@@ -47,7 +47,7 @@ class Location:
         object.__setattr__(self, "lock_path", f"{directory}/.lock")
 
     def note_change(self) -> None:
-        """Advances the partition's change token (runtime/stamps.py) after a change of the database.
+        """Advances the partition's change token (runtime/disk/change_tokens.py) after a change of the database.
 
         While a partition is idle, daemons check only its token. If the token cannot be advanced, a scrub finds the
         change.

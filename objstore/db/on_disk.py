@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from objstore.core.hashing import suffix_of
 from objstore.db.location import Location
-from objstore.runtime.stamps import stamp_of
+from objstore.runtime.disk.change_tokens import stamp_of
 
 _HASH = re.compile(r"[0-9a-f]{32}")
 
@@ -24,7 +24,7 @@ def partitions(device_path: str, datadir: str) -> list[int]:
 
 
 def stamps(device_path: str, datadir: str, numbers: Iterable[int], now_s: float) -> list[bytes]:
-    """Returns the change token (runtime/stamps.py) of each partition, whether or not its directory exists.
+    """Returns the change token (runtime/disk/change_tokens.py) of each partition, whether or not its directory exists.
 
     A token changes with every change of a database in the partition, because each writer calls Location.note_change().
     `now_s` is the wall-clock time.

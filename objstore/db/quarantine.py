@@ -11,7 +11,7 @@ import os
 import uuid
 
 from objstore.db.location import Location
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 
 
 def quarantine(fs: Fs, location: Location) -> str | None:

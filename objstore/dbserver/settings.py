@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore.config.settings import Kind, Settings, boolean, setting, text
-from objstore.runtime.devices import Reserve
+from objstore.runtime.disk.devices import Reserve
 
 
 def _yes_no_or_both(value: str) -> bool | None:

@@ -17,8 +17,8 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError, located
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Kind, Settings, boolean, choice, decimal, number, reads, setting, text
-from objstore.http.environ import CACHE, CacheService, Environ, StartResponse, WSGIApp
-from objstore.runtime.client_tls import client_context
+from objstore.http.wsgi.environ import CACHE, CacheService, Environ, StartResponse, WSGIApp
+from objstore.runtime.net.client_tls import client_context
 
 
 def _servers(value: str) -> tuple[str, ...]:

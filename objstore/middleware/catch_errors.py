@@ -21,10 +21,10 @@ from urllib.parse import quote
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads, setting, text
 from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow
-from objstore.http.environ import TRANSACTION_ID, Environ, StartResponse, WSGIApp
-from objstore.http.errors import status_of
-from objstore.http.response import Response, page, plain
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.response import Response, page, plain
 
 _EXTRA_LENGTH = 32
 _CLIENTS_FAULT = (BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow)

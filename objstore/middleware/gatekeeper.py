@@ -20,10 +20,10 @@ from typing import Any
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, boolean, reads, setting
-from objstore.core.headers import is_true
-from objstore.http.environ import Environ, StartResponse, WSGIApp
-from objstore.http.response import page
+from objstore.core.http.headers import is_true
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.response import page
 
 _PRIVATE = re.compile(
     r"x-(?:account|container|object)-sysmeta-"

@@ -14,15 +14,15 @@ from urllib.parse import unquote_plus
 
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
-from objstore.core.accept import best_match
 from objstore.core.errors import BadRequest
+from objstore.core.http.accept import best_match
 from objstore.core.listing import to_text, to_xml_account, to_xml_container
 from objstore.core.names import ClientPath
-from objstore.http.environ import Environ, StartResponse, WSGIApp, client_path_of
-from objstore.http.request import Request
-from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus, status_line
-from objstore.http.subrequest import SubResponse, call
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse, call
 
 _JSON = "application/json"
 _TEXT = "text/plain"

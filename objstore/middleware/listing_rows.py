@@ -9,11 +9,11 @@ import json
 from collections.abc import Callable, Iterable
 
 from objstore.core.row_etag import joined, split
-from objstore.http import environ as keys
-from objstore.http.environ import Environ, StartResponse, WSGIApp
-from objstore.http.listing_rows import LISTING_BYTES_MAX, ListingRows, Row, rows_of
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import SubResponse, call
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.listing_rows import LISTING_BYTES_MAX, ListingRows, Row, rows_of
+from objstore.http.wsgi.subrequest import SubResponse, call
 
 
 def rewritten(

@@ -9,14 +9,15 @@ from dataclasses import replace
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.settings import reads
+from objstore.consistency.sync_state import Votes
 from objstore.core.policy import policy_directory
-from objstore.http.client import ConnectionPool
-from objstore.http.dispatch import BackendApp, Handler
-from objstore.object.changes import OpenChanges
+from objstore.http.client.api import ConnectionPool
+from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.object.consistency.aborted_writes import Withdrawals
+from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
-from objstore.object.delivery import HttpPeers, RowDelivery
+from objstore.object.handlers.backfill import CatchUpHandler
 from objstore.object.handlers.batch import BatchHandler
-from objstore.object.handlers.catch_up import CatchUpHandler
 from objstore.object.handlers.collect import CollectHandler
 from objstore.object.handlers.delete import DeleteHandler
 from objstore.object.handlers.post import PostHandler
@@ -26,31 +27,30 @@ from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.times import SpreadHandler, TimesHandler
-from objstore.object.late_writes import LateWrites
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
-from objstore.object.update import ContainerUpdates, Delivery
-from objstore.object.withdrawals import Withdrawals
+from objstore.object.updates.container_updates import ContainerUpdates, Delivery
+from objstore.object.updates.delivery import HttpPeers, RowDelivery
+from objstore.object.updates.intent_markers import OpenChanges
 from objstore.peers.exchange import Caller
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.replicate import ReplicateCalls
+from objstore.peers.object_replication import ReplicateCalls
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.replication.in_band import InBandSender
+from objstore.replication.objects.ssync_sender import InBandSender
 from objstore.runtime.clock import Clock, SystemClock
-from objstore.runtime.device_threads import DeviceThreads
-from objstore.runtime.green_fs import GreenFs
-from objstore.runtime.guarded_devices import GuardedDevices
-from objstore.runtime.votes import Votes
-from objstore.storage.disk import DiskEngine
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.green_fs import GreenFs
+from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.storage.engine import Engine
-from objstore.storage.partitions import PartitionPlaces
-from objstore.storage.writer import WriteSettings
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.writer import WriteSettings
 from objstore.wire.batch import METHOD as BATCH
-from objstore.wire.catch_up import ANSWER_S
 from objstore.wire.collect import METHOD as COLLECT
+from objstore.wire.consistency.backfill import ANSWER_S
+from objstore.wire.consistency.promise import PROMISE
+from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.promise import PROMISE
-from objstore.wire.times import SPREAD, TIMES
 
 
 @reads(ObjectServerSettings)

@@ -7,25 +7,25 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from objstore.consistency.sync_state import Votes
 from objstore.core.errors import BadRequest, UnknownPolicy
 from objstore.core.hashing import HashSecrets
-from objstore.core.headers import environ_key, header_name
+from objstore.core.http.headers import environ_key, header_name
 from objstore.core.names import BackendPath
 from objstore.core.policy import Policies
-from objstore.http.request import Request
-from objstore.object.changes import Change, OpenChanges
+from objstore.http.wsgi.request import Request
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
-from objstore.object.update import ContainerUpdates
+from objstore.object.updates.container_updates import ContainerUpdates
+from objstore.object.updates.intent_markers import Change, OpenChanges
 from objstore.runtime.clock import Clock
-from objstore.runtime.device_threads import DeviceThreads
-from objstore.runtime.votes import Votes
+from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import CRC_HEADER, Absent, Engine, StoredObject
-from objstore.storage.layout import ObjectAddress
+from objstore.storage.files.layout import ObjectAddress
+from objstore.wire.consistency.times import NO_VOTE
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
 from objstore.wire.request import POLICY_INDEX
-from objstore.wire.times import NO_VOTE
 
 _USER_METADATA = ("HTTP_X_OBJECT_META_", "HTTP_X_OBJECT_TRANSIENT_SYSMETA_")
 _METADATA = (*_USER_METADATA, "HTTP_X_OBJECT_SYSMETA_")

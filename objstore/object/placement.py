@@ -12,7 +12,7 @@ from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
 from objstore.ring.model import HASH_BITS, Node
 from objstore.ring.reload import ReloadingRing
-from objstore.wire.times import naming
+from objstore.wire.consistency.times import naming
 
 
 class Placement:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore.config.settings import Kind, Settings, boolean, decimal, number, setting, text
-from objstore.runtime.devices import Reserve
+from objstore.runtime.disk.devices import Reserve
 
 _reserve = Kind(Reserve.parse, "bytes, or a percentage such as 1%")
 _header_names = Kind(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import Node

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from objstore.core.headers import lowered
+from objstore.core.http.headers import lowered
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import Node
 from objstore.runtime import green
-from objstore.runtime.several import several
+from objstore.runtime.concurrency.bounded_map import several
 from objstore.wire.batch import ANSWER_BYTES, METHOD, REQUESTS_AT_MOST, Item, parse_answer, question
 
 RETRY_BATCH_S = 600.0

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply

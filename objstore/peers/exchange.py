@@ -16,12 +16,12 @@ from functools import lru_cache
 from typing import NamedTuple, Protocol, cast
 from urllib.parse import quote
 
-from objstore.http.client import BadResponse, Connection, PeerBroken, PeerError, ResponseHead
+from objstore.http.client.api import BadResponse, Connection, PeerBroken, PeerError, ResponseHead
+from objstore.http.client.times_line import TimesCall
 from objstore.http.status import HTTPStatus
-from objstore.http.times_line import TimesCall
 from objstore.ring.model import Node
 from objstore.runtime import green
-from objstore.wire.times import TIMES
+from objstore.wire.consistency.times import TIMES
 
 _FINAL = HTTPStatus.OK
 """The lowest status that ends an exchange."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.http.client import ConnectTimedOut, PeerTimedOut
+from objstore.http.client.api import ConnectTimedOut, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.ring.model import Node
-from objstore.runtime.listen import shown
+from objstore.runtime.net.listen import shown
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from objstore.http.client import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.api import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.status import is_success
 from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
 from objstore.peers.failure import NodeFailure, name_of

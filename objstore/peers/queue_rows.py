@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.core.hashing import HashSecrets
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus

@@ -15,7 +15,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Hashable
 
-from objstore.http.client import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
+from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
 from objstore.runtime import green
 
 Address = tuple[str, int]

@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from objstore.authz.access_keys import AccessKeys, SeveralAccessKeys
+from objstore.authz.check import denial, is_owner
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError, located
@@ -25,12 +27,11 @@ from objstore.core.errors import (
     InvalidName,
     UnknownPolicy,
 )
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.names import ClientPath
-from objstore.http.access import denial, is_owner
-from objstore.http.access_keys import AccessKeys, SeveralAccessKeys
-from objstore.http.client import ConnectionPool
-from objstore.http.environ import (
+from objstore.http.client.api import ConnectionPool
+from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
+from objstore.http.wsgi.environ import (
     BUCKET_NAMES,
     DELETIONS,
     INFO,
@@ -41,33 +42,32 @@ from objstore.http.environ import (
     WSGIApp,
     client_path_of,
 )
-from objstore.http.request import Request
-from objstore.http.response import HTML, Response, page
-from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
-from objstore.peers.local_objects import LocalObjects
-from objstore.proxy import cors, discovery
-from objstore.proxy.access_report import AccessReports
-from objstore.proxy.accounts import Accounts
-from objstore.proxy.answers import headless
-from objstore.proxy.bucket_names import ClaimedNames
-from objstore.proxy.collect import Collector, reads_plainly
-from objstore.proxy.container_deletion import ContainerDeletions
-from objstore.proxy.container_write import ContainerWrites
-from objstore.proxy.containers import Containers
-from objstore.proxy.cors import ClusterRules, Rules
-from objstore.proxy.deletions import Deletions
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response, page
+from objstore.peers.local.objects import LocalObjects
+from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.filter_services.bucket_names import ClaimedNames
+from objstore.proxy.filter_services.deferred_deletions import Deletions
+from objstore.proxy.filter_services.small_objects import Collector, reads_plainly
+from objstore.proxy.handlers import cors, discovery
+from objstore.proxy.handlers.access_report import AccessReports
+from objstore.proxy.handlers.accounts import Accounts
+from objstore.proxy.handlers.containers import Containers
+from objstore.proxy.handlers.cors import ClusterRules, Rules
+from objstore.proxy.handlers.object_read import ObjectReads
+from objstore.proxy.handlers.object_write import ObjectWrites
 from objstore.proxy.headers import ignore_owner_headers
-from objstore.proxy.info import Infos
-from objstore.proxy.objects_read import ObjectReads
-from objstore.proxy.objects_write import ObjectWrites
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.missing_filters import Unserved
+from objstore.proxy.responses import headless
 from objstore.proxy.routing import METHODS, SERVER_PATHS, Refusal, route
 from objstore.proxy.services import Rings, Services
 from objstore.proxy.settings import ProxySettings
-from objstore.proxy.unserved import Unserved
 from objstore.ring.reload import ReloadingRing
-from objstore.runtime import generations
 from objstore.runtime.clock import SystemClock
-from objstore.wire.times import AVAILABLE, CONSISTENCY
+from objstore.runtime.shared_memory import generations
+from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY
 
 Handler = Callable[[Request, ClientPath], Response]
 _CONSTRAINT = "text/plain"

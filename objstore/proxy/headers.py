@@ -12,11 +12,11 @@ import os
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
-from objstore.core.headers import LATER, environ_key, header_name, title
-from objstore.http.environ import TRANSACTION_ID, Environ
-from objstore.http.identity import IDENTITY_HEADERS
-from objstore.wire.lease import LEASED
-from objstore.wire.times import DIGEST, PRIMARIES, VOTE
+from objstore.authz.identity import IDENTITY_HEADERS
+from objstore.core.http.headers import LATER, environ_key, header_name, title
+from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.wire.consistency.lease import LEASED
+from objstore.wire.consistency.times import DIGEST, PRIMARIES, VOTE
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
 
 _NEVER_SENT = frozenset({

@@ -9,14 +9,14 @@ from __future__ import annotations
 from urllib.parse import quote
 
 from objstore.core.errors import BadRequest
-from objstore.core.headers import is_true
-from objstore.http.client import PeerError, ResponseHead
-from objstore.http.request import Request
-from objstore.http.response import JSON, Response, page
+from objstore.core.http.headers import is_true
+from objstore.http.client.api import PeerError, ResponseHead
 from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response, page
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.answers import failure
 from objstore.proxy.headers import answered, backend_flags, trace_headers
+from objstore.proxy.responses import failure
 from objstore.proxy.services import Place, Services, uses_replication
 
 LISTING_BYTES_AT_MOST = 256 << 20

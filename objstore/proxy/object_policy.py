@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
-from objstore.http.environ import Environ
+from objstore.http.wsgi.environ import Environ
 
 _POLICY_FLAG = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 

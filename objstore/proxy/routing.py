@@ -13,12 +13,12 @@ from dataclasses import dataclass
 
 from objstore.core.constraints import check_name
 from objstore.core.errors import BadRequest, InvalidName
-from objstore.core.headers import NO_ROUTE, is_true
+from objstore.core.http.headers import NO_ROUTE, is_true
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
-from objstore.http.environ import Environ, client_path_of
-from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, client_path_of
+from objstore.http.wsgi.response import Response, page
 
 METHODS = "GET, PUT, OPTIONS, POST, HEAD, DELETE"
 """The Allow header of everything under an account."""

@@ -15,36 +15,36 @@ from itertools import filterfalse
 from typing import NamedTuple, Protocol
 
 from objstore.config.cluster import Cluster
+from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.joint_quorum import seats_of
+from objstore.consistency.write_quorum import majority, quorum_size
 from objstore.core.errors import UnknownPolicy
-from objstore.core.headers import is_true, title
+from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
-from objstore.http.environ import Environ
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest, Caller, Finder, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.proxy.agreed_read import AgreedRead, FoundRead, may_be_under_way
-from objstore.proxy.error_limit import ErrorLimiter
-from objstore.proxy.fault import FaultLog
-from objstore.proxy.level_read import LevelRead
-from objstore.proxy.nodes import Key, NodeOrder, Ordering, Timings, Writing
-from objstore.proxy.primary_calls import Means, PlainPeers, PrimaryCalls
-from objstore.proxy.quorum import majority, quorum_size
-from objstore.proxy.read import Read, ReadTimes
-from objstore.proxy.read_plan import ReadPlan
-from objstore.proxy.seats import seats_of
+from objstore.proxy.nodes.error_limit import ErrorLimiter
+from objstore.proxy.nodes.fault_log import FaultLog
+from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, Timings, Writing
+from objstore.proxy.read.database_quorum import LevelRead
+from objstore.proxy.read.first_response import Read, ReadTimes
+from objstore.proxy.read.object_quorum import AgreedRead, FoundRead, may_be_under_way
+from objstore.proxy.read.plan import ReadPlan
+from objstore.proxy.read.primary_calls import Means, PlainPeers, PrimaryCalls
 from objstore.proxy.settings import ProxySettings
-from objstore.proxy.targets import RequestPlan
-from objstore.proxy.upload import Upload
-from objstore.proxy.voters import Voters
-from objstore.proxy.write import Write, WriteTimes
+from objstore.proxy.write.replicated_write import Write, WriteTimes
+from objstore.proxy.write.update_targets import RequestPlan
+from objstore.proxy.write.upload import Upload
 from objstore.ring.model import Node, Ring
 from objstore.runtime.clock import Clock, DatingClock
-from objstore.runtime.generations import Generations
+from objstore.runtime.shared_memory.generations import Generations
+from objstore.wire.consistency.lease import HOLDER
+from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.times import TIMES, WANTS_DIGEST, timestamp_in
 from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.lease import HOLDER
 from objstore.wire.object_read import CHANGED
-from objstore.wire.promise import Order
-from objstore.wire.times import TIMES, WANTS_DIGEST, timestamp_in
 
 _LOCATIONS_CACHED = 1024
 REPLICATION_FLAG = "HTTP_X_BACKEND_USE_REPLICATION_NETWORK"

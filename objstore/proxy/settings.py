@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, fields, replace
 
 from objstore.config.settings import Kind, Problem, Settings, boolean, choice, decimal, names, number, setting, text
-from objstore.proxy.nodes import Affinity, Counting
+from objstore.proxy.nodes.order import Affinity, Counting
 
 node_count = Kind(Counting.parse, "a number of nodes, or a number * replicas")
 read_places = Kind(

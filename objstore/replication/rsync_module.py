@@ -14,8 +14,8 @@ from objstore.ring.model import Node
 
 PROGRAM = "rsync"
 CLUSTER_OPTION = "--suffix=.objstore-"
-"""Carries the sender's cluster ID to the daemon's check (cluster/rsyncd.py). rsync has no option for such a purpose;
-this one reaches the daemon and has no effect without --backup, so daemons without the check accept it too."""
+"""Carries the sender's cluster ID to the daemon's check (cluster/local/rsyncd.py). rsync has no option for such a
+purpose; this one reaches the daemon and has no effect without --backup, so daemons without the check accept it too."""
 REFUSAL = "objstore refuses this transfer: "
 """Precedes the reason when that check fails."""
 _MODULE = re.compile(r"(?:rsync://[^\s/]+/[^\s]+|[^\s:/-][^\s/]*::[^\s]+|\[[0-9a-fA-F:]+\]::[^\s]+)\Z")

@@ -13,7 +13,7 @@ from contextlib import suppress
 from math import ceil
 from typing import TypeVar
 
-from objstore.runtime.stalls import unless_stalled
+from objstore.runtime.concurrency.stalls import unless_stalled
 
 T = TypeVar("T")
 

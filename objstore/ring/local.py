@@ -15,7 +15,7 @@ from objstore.ring.model import Device, Ring
 def local_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[str, Device]:
     """Returns this node's drives by name.
 
-    addresses: The local addresses (runtime/netinfo.py), with IPv6 addresses in short form.
+    addresses: The local addresses (runtime/net/interfaces.py), with IPv6 addresses in short form.
     """
     return {
         device.device: device

@@ -11,7 +11,7 @@ import math
 import os
 from pathlib import Path
 
-from objstore.ring.fileformat import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Node, Ring
 from objstore.runtime.clock import Clock, SystemClock
@@ -65,7 +65,8 @@ class ReloadingRing:
             return None
 
     def named_primaries(self, digest: bytes) -> list[int]:
-        """Returns the ids that a server reports as the primaries of a name (proxy/voters.py), or [] without a ring.
+        """Returns the ids that a server reports as the primaries of a name (consistency/in_sync_replicas.py), or []
+        without a ring.
 
         During the grace period they include the source of a moving replica, so that a proxy with the previous ring
         keeps all three of its replicas. After that, such a proxy can no longer form a quorum with the source.

@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, ClassVar, Generic, ParamSpec, TypeVar, cast
 
-from objstore.runtime.handoff import Bell, Mailbox
+from objstore.runtime.concurrency.thread_wakeup import Bell, Mailbox
 
 # runtime/net/resolver.py resolves names in native threads. Without eventlet's own resolver, a process is 9 MB smaller.
 os.environ.setdefault("EVENTLET_NO_GREENDNS", "yes")

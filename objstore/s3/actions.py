@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import parse_qsl, unquote, unquote_plus
 
-from objstore.core.condition_keys import COPY_SOURCE
-from objstore.core.grants import OWNER_FULL_CONTROL
-from objstore.core.headers import environ_key
-from objstore.core.operation import GrantedBy, Permission, S3Request, Values, copy_source_value, tag_values
-from objstore.core.policy_conditions import JUDGED_HEADERS
-from objstore.http.environ import S3_REQUEST, Environ
-from objstore.s3.authentication import Signed
-from objstore.s3.target import Target
+from objstore.authz.operation import GrantedBy, Permission, S3Request, Values, copy_source_value, tag_values
+from objstore.authz.policy.condition_keys import COPY_SOURCE
+from objstore.authz.policy.conditions import JUDGED_HEADERS
+from objstore.authz.s3_acl import OWNER_FULL_CONTROL
+from objstore.core.http.headers import environ_key
+from objstore.http.wsgi.environ import S3_REQUEST, Environ
+from objstore.s3.auth.authentication import Signed
+from objstore.s3.protocol.target import Target
 
 _BUCKET_ACTIONS = {
     "GET": {

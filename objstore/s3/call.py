@@ -16,26 +16,26 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Protocol
 
+from objstore.authz.s3_acl import owner_of
 from objstore.core.errors import BadRequest, BodyTooLarge
-from objstore.core.grants import owner_of
-from objstore.core.headers import environ_key
+from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
 from objstore.core.quota import EXCEEDED
-from objstore.http import environ as keys
-from objstore.http.environ import BucketNames, Environ, InfoService, WSGIApp
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import SubResponse, call, child_environ
-from objstore.s3 import checksums
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import BucketNames, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.s3.actions import s3_request
-from objstore.s3.authentication import Signed
-from objstore.s3.documents import BODY_BYTES_MAX
-from objstore.s3.errors import S3Error
-from objstore.s3.metadata import METADATA_BYTES_MAX
-from objstore.s3.payload import Payload
+from objstore.s3.auth.authentication import Signed
+from objstore.s3.auth.payload import Payload
+from objstore.s3.protocol import checksums
+from objstore.s3.protocol.documents import BODY_BYTES_MAX
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.metadata import METADATA_BYTES_MAX
+from objstore.s3.protocol.target import Target
 from objstore.s3.settings import S3Settings
-from objstore.s3.target import Target
 
 SOURCE = "S3"
 VERSION_ID = "x-object-version-id"

@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from objstore.core.conditional import entity_tags
-from objstore.http.environ import SETTLES
-from objstore.http.response import Response
+from objstore.core.http.conditional import entity_tags
 from objstore.http.status import HTTPStatus
-from objstore.s3 import etags
+from objstore.http.wsgi.environ import SETTLES
+from objstore.http.wsgi.response import Response
 from objstore.s3.call import Call
-from objstore.s3.errors import S3Error
+from objstore.s3.protocol import etags
+from objstore.s3.protocol.errors import S3Error
 
 Facts = Mapping[str, object]
 

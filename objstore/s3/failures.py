@@ -5,12 +5,12 @@ from __future__ import annotations
 import logging
 
 from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow
-from objstore.http import environ as keys
-from objstore.http.environ import Environ
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.s3.documents import document
-from objstore.s3.errors import S3Error
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.response import Response
+from objstore.s3.protocol.documents import document
+from objstore.s3.protocol.errors import S3Error
 
 _logger = logging.getLogger("objstore.s3")
 

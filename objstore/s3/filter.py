@@ -11,28 +11,28 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from typing import Any
 
+from objstore.authz.access_keys import AccessKeys, SeveralAccessKeys, is_signed
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
-from objstore.core.headers import NO_ROUTE, lowered, title
-from objstore.http import capabilities
-from objstore.http import environ as keys
-from objstore.http.access_keys import AccessKeys, SeveralAccessKeys, is_signed
-from objstore.http.environ import BucketNames, Environ, StartResponse, WSGIApp
-from objstore.http.response import Response
+from objstore.core.http.headers import NO_ROUTE, lowered, title
 from objstore.http.status import status_line
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
-from objstore.s3 import sts
-from objstore.s3.authentication import Authentication, payload_of
+from objstore.s3.auth.authentication import Authentication, payload_of
 from objstore.s3.call import Call
-from objstore.s3.cors import preflight, with_cors_headers
-from objstore.s3.errors import S3Error
 from objstore.s3.failures import failed
-from objstore.s3.query import query_of
+from objstore.s3.operations import sts
+from objstore.s3.operations.cors import preflight, with_cors_headers
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.query import query_of
+from objstore.s3.protocol.target import bucket_of_host, is_bucket_name, is_taken, target_of
 from objstore.s3.routes import check_headers, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
-from objstore.s3.storage_tags import StorageTags
-from objstore.s3.target import bucket_of_host, is_bucket_name, is_taken, target_of
+from objstore.s3.swift_tags import StorageTags
 
 _SWIFT_PREFIX = "/v1/"
 _SWIFT_HEADERS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import SubResponse
+from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3.call import Call, query_of_version
-from objstore.s3.errors import S3Error
-from objstore.s3.metadata import repeated_headers
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.metadata import repeated_headers
 
 _TRIES = 10
 """The most attempts to change an object that other clients keep changing."""

@@ -9,15 +9,25 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from objstore.http.environ import Environ
-from objstore.http.response import Response
-from objstore.s3 import attributes, buckets, cors, deletions, listings, objects, tagging, unconfigured, versions
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.response import Response
 from objstore.s3.access import acls, policies, public_access
 from objstore.s3.call import Call
-from objstore.s3.errors import S3Error, unserved
-from objstore.s3.multipart import completion, parts, uploads
-from objstore.s3.target import SUBRESOURCES as SUBRESOURCES
-from objstore.s3.target import Target
+from objstore.s3.operations import (
+    attributes,
+    buckets,
+    cors,
+    deletions,
+    listings,
+    objects,
+    tagging,
+    unconfigured,
+    versions,
+)
+from objstore.s3.operations.multipart import completion, parts, uploads
+from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.target import SUBRESOURCES as SUBRESOURCES
+from objstore.s3.protocol.target import Target
 
 Operation = Callable[[Call], Response]
 

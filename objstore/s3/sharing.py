@@ -1,8 +1,9 @@
 """Gives a container its S3 bucket name when it is shared with another account or made public.
 
 S3 clients name a bucket but no account, so other accounts reach a container only through the cluster-wide table of
-bucket names (proxy/bucket_names.py). CreateBucket claims a name at once. A container that was created through the Swift
-API claims it when it is first shared, through either API, so that private containers never compete for names.
+bucket names (proxy/filter_services/bucket_names.py). CreateBucket claims a name at once. A container that was created
+through the Swift API claims it when it is first shared, through either API, so that private containers never compete
+for names.
 """
 
 from __future__ import annotations
@@ -10,19 +11,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from objstore.core import acl
-from objstore.core.bucket_access import OBJECT_ACL, bucket_access
+from objstore.authz import swift_acl
+from objstore.authz.bucket_access import OBJECT_ACL, bucket_access
+from objstore.authz.s3_acl import owner_of, stored_grants
 from objstore.core.bucket_naming import HEADER, Naming
 from objstore.core.errors import InvalidName
-from objstore.core.grants import owner_of, stored_grants
-from objstore.core.headers import environ_key, title
+from objstore.core.http.headers import environ_key, title
 from objstore.core.info import ContainerInfo
-from objstore.http import environ as keys
-from objstore.http.environ import BucketNames, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.status import is_success
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.s3.call import Call
-from objstore.s3.errors import S3Error
-from objstore.s3.target import is_bucket_name, is_taken
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import is_bucket_name, is_taken
 
 _OBJECT_ACL = environ_key(OBJECT_ACL)
 _EXPOSED = "access-control-expose-headers"
@@ -115,7 +116,7 @@ def _container_of(environ: Environ) -> tuple[str, str] | None:
 
 
 def _is_shared(account: str, info: ContainerInfo) -> bool:
-    readers, writers = acl.parse(info.read_acl), acl.parse(info.write_acl)
+    readers, writers = swift_acl.parse(info.read_acl), swift_acl.parse(info.write_acl)
     named = (name for name in readers.groups | writers.groups if not name.startswith("."))
     return bool(readers.referrers) or any(_is_outsider(name, account) for name in named)
 

@@ -14,7 +14,7 @@ from base64 import b64decode
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from objstore.core.headers import BODY_CHECKSUM
+from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.row_etag import split
 from objstore.runtime.checksum import CRCS
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG

@@ -16,11 +16,11 @@ from typing import Protocol, Self
 
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.overlooked import Overlooked
-from objstore.storage.pending import DeferredUpdate
-from objstore.storage.resolve import LiveSet
-from objstore.wire.promise import Order, Unkept
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.outbox.pending import DeferredUpdate
+from objstore.storage.files.resolve import LiveSet
+from objstore.storage.files.scrub import Overlooked
+from objstore.wire.consistency.promise import Order, Unkept
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""

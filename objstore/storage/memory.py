@@ -18,7 +18,7 @@ from objstore.core.hashing import suffix_of
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
-from objstore.storage import merge
+from objstore.storage import metadata_merge
 from objstore.storage.engine import (
     CONTENT_LENGTH,
     CONTENT_TYPE_TIMESTAMP,
@@ -28,13 +28,13 @@ from objstore.storage.engine import (
     Writer,
     data_headers,
 )
-from objstore.storage.hashes import hash_parts
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.overlooked import Overlooked
-from objstore.storage.pending import DeferredUpdate
-from objstore.storage.promises import Admission, Machine, Promise, refuse_newer, unkept
-from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
-from objstore.wire.promise import Order, Unkept
+from objstore.storage.files.hashes import hash_parts
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.outbox.pending import DeferredUpdate
+from objstore.storage.files.promises import Admission, Machine, Promise, refuse_newer, unkept
+from objstore.storage.files.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
+from objstore.storage.files.scrub import Overlooked
+from objstore.wire.consistency.promise import Order, Unkept
 
 
 @dataclass(slots=True)
@@ -120,12 +120,16 @@ class MemoryEngine:
         if data.headers.get(CONTENT_LENGTH) != str(len(data.content)):
             self.quarantine(address)
             raise Corrupt(address.name, "size and metadata differ")
-        headers, typed_at = merge.without_timestamps(data.headers), live.data.timestamp
+        headers, typed_at = metadata_merge.without_timestamps(data.headers), live.data.timestamp
         if live.meta is not None:
             typed_by = live.content_type_meta or live.meta
-            posted = merge.posted_type(files[typed_by.name].headers, typed_by.content_type, live.data.timestamp)
+            posted = metadata_merge.posted_type(
+                files[typed_by.name].headers, typed_by.content_type, live.data.timestamp
+            )
             content_type, typed_at = posted if posted else (None, typed_at)
-            headers = merge.merged(data.headers, files[live.meta.name].headers, content_type, live.data.timestamp)
+            headers = metadata_merge.merged(
+                data.headers, files[live.meta.name].headers, content_type, live.data.timestamp
+            )
         timestamp = live.meta.timestamp if live.meta else live.data.timestamp
         body = MemoryBody(data.content)
         return StoredObject(address, timestamp, live.data.timestamp, typed_at, len(data.content), headers, body)

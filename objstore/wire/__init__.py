@@ -37,5 +37,5 @@ encoder and the receiver's parser. The protocol is OpenStack Swift's: HTTP/1.1 w
 names, which Swift's servers ignore, or their own methods, which Swift's servers reject with 405. doc/formats/servers.md
 describes the whole protocol.
 
-Header names are in lower case where they are looked up. Values are WSGI strings (core/headers.py).
+Header names are in lower case where they are looked up. Values are WSGI strings (core/http/headers.py).
 """

@@ -6,7 +6,8 @@
     X-Account-Meta-…, X-Account-Sysmeta-…                   the stored metadata
 
 A request with X-Backend-Objstore-For-Clients: yes gets usage in which hidden containers are part of the container that
-they belong to (db/hidden_containers.py). Swift's proxy does not send it, because it adds the bytes of versions itself.
+they belong to (db/account/hidden_containers.py). Swift's proxy does not send it, because it adds the bytes of versions
+itself.
 
 A plain 404 means that this server has no record of the account. A 404 with X-Account-Status: Deleted means that the
 account was deleted, and clients get 410. The distinction matters, because a wrong 404 makes updaters quarantine
@@ -17,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.core.headers import is_true, title
+from objstore.core.http.headers import is_true, title
 from objstore.core.info import AccountInfo
 from objstore.core.names import wsgi_of
 from objstore.wire.header_values import Header, count, under

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from objstore.core.headers import is_true
+from objstore.core.http.headers import is_true
 from objstore.wire.header_values import Header, number, required, time
 from objstore.wire.request import POLICY_INDEX
 

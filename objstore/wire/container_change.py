@@ -30,7 +30,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.core.headers import is_true, title
+from objstore.core.http.headers import is_true, title
 from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 from objstore.wire.request import of_policy

@@ -22,15 +22,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.info import SHARDED_STATES, ContainerInfo
 from objstore.core.timestamp import ZERO, Timestamp, http_date
 from objstore.wire.account_update import AccountUpdate
+from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_change import POSTED
 from objstore.wire.container_update import UNSHARDED
 from objstore.wire.header_values import count, under
 from objstore.wire.request import POLICY_INDEX, of_policy
-from objstore.wire.times import timestamp_in
 
 SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"

@@ -25,7 +25,7 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest, InvalidName, InvalidTimestamp
-from objstore.core.headers import is_true
+from objstore.core.http.headers import is_true
 from objstore.core.names import quoted, text_of
 from objstore.core.timestamp import Timestamp, encode
 from objstore.wire.header_values import Header, number, required, time

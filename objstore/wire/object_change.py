@@ -23,7 +23,7 @@ update_targets.py describes where the rows of a change are sent.
 from __future__ import annotations
 
 from objstore.core.errors import BadRequest
-from objstore.core.headers import is_true
+from objstore.core.http.headers import is_true
 from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 

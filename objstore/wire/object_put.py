@@ -47,7 +47,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected
-from objstore.core.headers import is_true
+from objstore.core.http.headers import is_true
 from objstore.wire.header_values import Header
 
 CRC_FOOTER = "X-Objstore-Body-Crc32c"

@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from objstore.core.headers import is_true
+from objstore.core.http.headers import is_true
 from objstore.core.timestamp import Timestamp
 from objstore.wire.header_values import Header
 from objstore.wire.object_change import is_replicated

@@ -14,7 +14,7 @@ an unknown policy, an object server returns 503 and a container server 400.
 
 from __future__ import annotations
 
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 
 POLICY_INDEX = "x-backend-storage-policy-index"
 TRANSACTION = "x-trans-id"

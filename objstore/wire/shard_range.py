@@ -40,7 +40,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from objstore.core.errors import BadRequest
-from objstore.core.headers import is_true, title
+from objstore.core.http.headers import is_true, title
 from objstore.core.names import SHARDS_PREFIX
 from objstore.core.timestamp import Timestamp
 from objstore.wire.container_info import RECORD_TYPE

@@ -34,7 +34,7 @@ from typing import NamedTuple, Protocol
 from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.names import quoted, text_of
 from objstore.wire.header_values import Header
 

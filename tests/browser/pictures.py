@@ -18,9 +18,9 @@ import zlib
 from collections.abc import Callable, Collection
 from pathlib import Path
 
-from objstore.http.environ import Outcome
-from objstore.http.request_counts import RequestCounts
-from objstore.http.request_history import MINUTES, RequestHistory
+from objstore.http.telemetry.request_counts import RequestCounts
+from objstore.http.telemetry.request_history import MINUTES, RequestHistory
+from objstore.http.wsgi.environ import Outcome
 from tests.browser.conftest import KEY, browser_programs
 from tests.support.cluster import Cluster, until
 

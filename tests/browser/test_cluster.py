@@ -3,9 +3,9 @@
 import re
 import time
 
-from objstore.http.environ import Outcome
-from objstore.http.request_counts import RequestCounts
-from objstore.http.request_history import RequestHistory
+from objstore.http.telemetry.request_counts import RequestCounts
+from objstore.http.telemetry.request_history import RequestHistory
+from objstore.http.wsgi.environ import Outcome
 from tests.support.cluster import until
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.db.container import ContainerBroker
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
 from tests.support.cluster import until
 from tests.support.databases import container_databases

@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 from typing import Protocol
 
-from objstore.cli.banner import LINKS_REGION
+from objstore.cli.cluster.banner import LINKS_REGION
 from tests.clients.drivers import ADMIN, Command
 from tests.clients.tools import python_with
 from tests.support.cluster import Cluster

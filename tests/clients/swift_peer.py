@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.cli import ring_builder
+from objstore.cli.ring_builder import command as ring_builder
 from tests.clients.tools import ToolsMissing, python_with
 from tests.replay.client import wait_for_port
 from tests.support.packages import programs

@@ -10,7 +10,7 @@ from tests.support.http import running_server
 from tests.support.keystone import running_keystone
 from tests.support.packages import programs
 from tests.support.storage_nodes import StorageNodes
-from tests.unit.middleware.keystone.test_whole_pipeline import Site
+from tests.unit.middleware.auth.keystone.test_whole_pipeline import Site
 
 pytestmark = pytest.mark.long
 _threads = green.ThreadPool(1)

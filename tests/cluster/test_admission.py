@@ -1,6 +1,7 @@
 """Who may connect to the storage servers and the rsync daemon of a node: machines in network namespaces, by address.
 
-Where namespaces cannot be made the tests are skipped and say why; the rules alone are unit/cluster/test_peer_gate.py.
+Where namespaces cannot be made the tests are skipped and say why; the rules alone are
+unit/cluster/local/test_peer_allowlist.py.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from contextlib import suppress
 
 import pytest
 
-from objstore.cluster import members
+from objstore.cluster.state import members
 from tests.support.cluster import objstore, until
 from tests.support.http import PATIENCE_S
 from tests.support.machines import Machine

@@ -8,10 +8,10 @@ from itertools import count
 
 import pytest
 
-from objstore.cluster.status import daemon_rows
+from objstore.cluster.status.report import daemon_rows
 from objstore.config.cluster import load_cluster
-from objstore.ring.fileformat import load
-from objstore.runtime import failed_drives
+from objstore.ring.formats.ring_file import load
+from objstore.runtime.disk import failed_drives
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.faulty_drive import EVERYTHING, READS, SYNCS, WRITES, FaultyDrive
 from tests.support.machines import Machine

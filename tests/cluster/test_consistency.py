@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.cluster.servers import glance
+from objstore.cluster.local.servers import glance
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
 from tests.support.s3 import signed_headers

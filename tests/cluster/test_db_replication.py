@@ -16,7 +16,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.cluster

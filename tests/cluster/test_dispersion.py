@@ -45,7 +45,7 @@ def report(conf, *words):
 
 
 def run(name, *words):
-    command = [sys.executable, "-m", f"objstore.cli.dispersion_{name}", *map(str, words)]
+    command = [sys.executable, "-m", f"objstore.cli.dispersion.{name}", *map(str, words)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=2 * PATIENCE_S)
     return done.returncode, done.stdout, done.stderr
 

@@ -7,8 +7,8 @@ import shutil
 
 import pytest
 
-from objstore.cli.doctor_disks import of_disks
-from objstore.cluster.servers import read_servers
+from objstore.cli.doctor.drives import of_disks
+from objstore.cluster.local.servers import read_servers
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
 from tests.support.neighbours import address_of, reasons, stored, swap

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from objstore.cli.ring_builder import main as ring_builder
+from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.config.cluster import load_cluster
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, objstore, until
 
 pytestmark = pytest.mark.cluster

@@ -16,7 +16,7 @@ from contextlib import ExitStack
 import pytest
 
 from objstore.config.cluster import load_cluster
-from objstore.ring import fileformat
+from objstore.ring.formats import ring_file
 from tests.replay.client import Answer, Outgoing, exchange
 from tests.support.cluster import Cluster, until
 
@@ -77,7 +77,7 @@ class Site:
         """What each replica's own server lists, by node."""
         etc = self.cluster.directory.etc
         account = self.login.path.removeprefix("/v1/")
-        ring = fileformat.load(etc / "container.ring.gz")
+        ring = ring_file.load(etc / "container.ring.gz")
         partition = ring.partition(load_cluster(etc).secrets.digest(account, container))
         return {
             f"n{node.zone}": self._listing(node.address, f"/{node.name}/{partition}/{account}/{container}")

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.cli.recon import main as recon
+from objstore.cli.recon.command import main as recon
 from tests.support.cluster import Cluster, objstore, until
 
 pytestmark = pytest.mark.cluster

@@ -9,8 +9,8 @@ from functools import partial
 
 import pytest
 
-from objstore.cluster.members import read
-from objstore.ring.fileformat import load
+from objstore.cluster.state.members import read
+from objstore.ring.formats.ring_file import load
 from objstore.ring.reload import CHECK_INTERVAL_S
 from tests.support.cluster import objstore, until
 from tests.support.machines import Machines

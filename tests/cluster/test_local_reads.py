@@ -1,8 +1,8 @@
-"""A proxy reads small objects from the drives of its own machine (peers/local_objects.py), and asks for all others."""
+"""A proxy reads small objects from the drives of its own machine (peers/local/objects.py), and asks for all others."""
 
 import pytest
 
-from objstore.runtime.cached_fs import CachedFs
+from objstore.runtime.disk.cached_fs import CachedFs
 from tests.support.cluster import Cluster
 
 pytestmark = [

@@ -26,7 +26,7 @@ class Machine:
             (self.swift_dir / file.name).write_text(file.read_text().replace("%(here)s", str(file.parent)))
 
     def init(self, *words):
-        command = [sys.executable, "-m", "objstore.cli.process_control", *words]
+        command = [sys.executable, "-m", "objstore.cli.processes.control", *words]
         where = ["-r", str(self.run_dir), "-d", str(self.swift_dir)]
         done = subprocess.run([*command, *where], capture_output=True, text=True, timeout=2 * PATIENCE_S)
         return done.returncode, done.stdout, done.stderr
@@ -49,7 +49,7 @@ def machine(cluster, tmp_path):
 
 
 def reload(pid):
-    command = [sys.executable, "-m", "objstore.cli.reload", str(pid)]
+    command = [sys.executable, "-m", "objstore.cli.processes.reload", str(pid)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=10 * PATIENCE_S)
     return done.returncode, done.stdout, done.stderr
 

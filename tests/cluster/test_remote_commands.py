@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.cluster.holder import Holder
+from objstore.cluster.rebalance.coordinator import Holder
 from tests.support.cluster import Cluster, objstore, until
 
 BOSS = "cluster:admin"

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from objstore.config.cluster import load_cluster
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.cluster

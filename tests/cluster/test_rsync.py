@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from objstore.cluster import rsyncd
-from objstore.cluster.servers import read_servers
+from objstore.cluster.local import rsyncd
+from objstore.cluster.local.servers import read_servers
 from objstore.core.timestamp import Timestamp
-from objstore.replication.rsync_push import RsyncPush
+from objstore.replication.objects.rsync import RsyncPush
 from objstore.ring.model import Node
 from tests.support.cluster import Cluster, is_alive, until
 from tests.support.objects import LARGE_METADATA, make_address, make_disk_engine, put

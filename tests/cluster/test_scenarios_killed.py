@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from objstore.daemon import recon
-from objstore.replication.plan import SMALL_BYTES
+from objstore.replication.objects.plan import SMALL_BYTES
 from tests.soak.faults import empty
 from tests.support.cluster import until
 from tests.support.healing import started

@@ -8,7 +8,7 @@ import json
 
 import pytest
 
-from objstore.cluster.servers import read_servers
+from objstore.cluster.local.servers import read_servers
 from objstore.core import pickles
 from tests.support.healing import started
 from tests.support.liar import Liar

@@ -10,7 +10,7 @@ from array import array
 
 import pytest
 
-from objstore.ring.fileformat import load, save
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from tests.support.healing import Scene
 from tests.support.ledger import Ledger

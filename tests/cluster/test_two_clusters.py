@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-from objstore.cluster import rsyncd
-from objstore.cluster.servers import read_servers
+from objstore.cluster.local import rsyncd
+from objstore.cluster.local.servers import read_servers
 from objstore.config.cluster import load_cluster
-from objstore.replication.rsync_push import RsyncPush
+from objstore.replication.objects.rsync import RsyncPush
 from objstore.ring.model import Node
 from objstore.wire.identity import TARGET, cluster_id
 from tests.promises import releases

@@ -21,11 +21,11 @@ from urllib.request import urlopen
 
 import pytest
 
-from objstore.cluster import console_file
-from objstore.cluster.servers import PROXY_NODE, glance_at
+from objstore.cluster.local.servers import PROXY_NODE, glance_at
+from objstore.cluster.setup import console_file
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.daemon import recon
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from tests.support import seccomp
 from tests.support.cluster import STORAGE_KINDS, until
 from tests.support.machines import Machine, Machines

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from objstore.runtime.listen import listen
+from objstore.runtime.net.listen import listen
 from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, Cluster, is_alive, objstore, until
 from tests.support.packages import programs

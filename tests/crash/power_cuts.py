@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from tests.support.durability import Shadow
 from tests.support.recording_fs import PowerCut, RecordingFs
 

@@ -8,32 +8,32 @@ from pathlib import Path
 
 import pytest
 
-from objstore.cluster import token as tokens
-from objstore.cluster.changes import AddDrives, DrainNode, NewDrive
-from objstore.cluster.cluster_key import KEY_FILE, ClusterKey, KeyRing
-from objstore.cluster.holder import Holder
-from objstore.cluster.members import read as read_members
-from objstore.cluster.members import write as write_members
-from objstore.cluster.membership import Membership
-from objstore.cluster.ring_install import InstalledRings
-from objstore.cluster.ring_manifest import RingSet, digest_of
-from objstore.cluster.token_store import TokenRefused, TokenStore
-from objstore.db import pending
-from objstore.db.container import KIND, ContainerBroker
+from objstore.cluster.rebalance.changes import AddDrives, DrainNode, NewDrive
+from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.state.members import read as read_members
+from objstore.cluster.state.members import write as write_members
+from objstore.cluster.state.membership import Membership
+from objstore.cluster.state.ring_install import InstalledRings
+from objstore.cluster.state.ring_manifest import RingSet, digest_of
+from objstore.cluster.trust import join_token as tokens
+from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, KeyRing
+from objstore.cluster.trust.token_store import TokenRefused, TokenStore
+from objstore.consistency.sync_state import Ballot, Votes
+from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
-from objstore.db.outbound import local_state, snapshot
+from objstore.db.pending import records
 from objstore.db.quarantine import quarantine
-from objstore.db.replica import install, install_merged
-from objstore.replication.db_removal import remove_unchanged
-from objstore.ring.builder import RingBuilder
-from objstore.ring.builder_file import load_builder, save_builder
-from objstore.ring.fileformat import load, save, written
-from objstore.runtime.fs import Fs
-from objstore.runtime.votes import Ballot, Votes
+from objstore.db.replication.inbound import install, install_merged
+from objstore.db.replication.outbound import local_state, snapshot
+from objstore.replication.databases.removal import remove_unchanged
+from objstore.ring.builder.file import load_builder, save_builder
+from objstore.ring.builder.state import RingBuilder
+from objstore.ring.formats.ring_file import load, save, written
+from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from objstore.storage.pending import DeferredUpdate
-from objstore.storage.removal import remove_confirmed, remove_partition
-from objstore.storage.replica import inventory
+from objstore.storage.files.outbox.pending import DeferredUpdate
+from objstore.storage.files.removal import remove_confirmed, remove_partition
+from objstore.storage.files.replica import inventory
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, NOW, SECRETS, row
@@ -47,8 +47,8 @@ ADDRESS = make_address()
 OLD, NEW = 1_700_000_000.0, 1_700_000_001.0
 LARGE = {f"x_object_meta_{number:02}": "v" * 200 for number in range(40)}
 HASH = SECRETS.hash_path("AUTH_v", "c")
-COMMITTED = pending.object_record(row("b"))
-MANY_COMMITTED = COMMITTED * (pending.BLANKED_MAX_BYTES // len(COMMITTED) + 1)
+COMMITTED = records.object_record(row("b"))
+MANY_COMMITTED = COMMITTED * (records.BLANKED_MAX_BYTES // len(COMMITTED) + 1)
 
 
 # Objects
@@ -240,13 +240,13 @@ def with_a_newer_one(committed):
     def prepare(place):
         made("a", "b")(place)
         location = broker_at(place).database.location
-        Path(location.pending_path).write_bytes(committed + pending.object_record(row("c")))
+        Path(location.pending_path).write_bytes(committed + records.object_record(row("c")))
 
     return prepare
 
 
 def forgotten(committed):
-    return lambda place, fs: pending.forget(fs, broker_at(place).database.location.pending_path, committed)
+    return lambda place, fs: records.forget(fs, broker_at(place).database.location.pending_path, committed)
 
 
 def where_databases_are(place):

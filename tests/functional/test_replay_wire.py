@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.ring import fileformat
+from objstore.ring.formats import ring_file
 from objstore.ring.model import Ring
 from tests.functional.servers import running
 from tests.replay.wire import backend, relay
@@ -110,7 +110,7 @@ def relay_results(tmp_path_factory):
 def put_taps_into(path: Path, taps: dict[str, Tap]) -> None:
     """Make a ring name a tap for every device. Its first device stays once more, renamed and without any partition: a
     ring in which no device is one of the servers here would be taken for that of another cluster."""
-    ring = fileformat.load(path)
+    ring = ring_file.load(path)
     devices = [device for device in ring.devices if device is not None]
     tapped = []
     for device in devices:
@@ -119,7 +119,7 @@ def put_taps_into(path: Path, taps: dict[str, Tap]) -> None:
             taps[name] = Tap(("127.0.0.1", 0), (device.ip, device.port))
         tapped.append(dataclasses.replace(device, port=taps[name].address[1]))
     tapped.append(dataclasses.replace(devices[0], id=len(tapped), weight=0.0, device="unused"))
-    fileformat.save(Ring(ring.header, ring.rows, tapped), path)
+    ring_file.save(Ring(ring.header, ring.rows, tapped), path)
 
 
 @pytest.mark.parametrize("operation", PROXY_IDS)

@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from objstore.cluster.servers import read_servers
+from objstore.cluster.local.servers import read_servers
 from tests.promises import answers, everything, releases
 from tests.promises.answers import Question, Reply
 from tests.support import encryption

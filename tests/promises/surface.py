@@ -30,11 +30,13 @@ from objstore.config import cluster, dispersion, drive_audit
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
 from objstore.config.server import LEFT_ALONE, ServerSettings
 from objstore.config.settings import Settings
-from objstore.middleware import crossdomain, healthcheck
-from objstore.middleware.recon import ReconSettings, Reports
+from objstore.middleware.monitoring import healthcheck
+from objstore.middleware.monitoring.recon import ReconSettings, Reports
+from objstore.middleware.web import crossdomain
 from objstore.object.passes import watchers
 from objstore.object.passes.dark_data import DarkDataSettings
-from objstore.proxy import discovery, routing
+from objstore.proxy import routing
+from objstore.proxy.handlers import discovery
 from objstore.proxy.settings import PolicyChoices
 from objstore.runtime.clock import SystemClock
 
@@ -201,7 +203,7 @@ def _setting(field: dataclasses.Field[Any]) -> Offer:
 
 
 def _routes() -> Iterator[tuple[str, Offer]]:
-    agent = importlib.import_module("objstore.cluster.agent_app")
+    agent = importlib.import_module("objstore.cluster.agent.app")
     for method, path in (*agent.ROUTES, agent._HEALTH, agent._JOIN):
         yield f"route agent {method} {path}", Offer()
     console = importlib.import_module("objstore.console.app")

@@ -9,15 +9,15 @@ from hypothesis import strategies as st
 
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.signatures import Signature
-from objstore.http.environ import INFO
-from objstore.middleware.archive import FORMATS, ArchiveError, members
-from objstore.middleware.bulk import Bulk, BulkSettings
+from objstore.http.wsgi.environ import INFO
+from objstore.middleware.bulk.archive import FORMATS, ArchiveError, members
+from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.formpost import Formpost, FormpostSettings
-from objstore.middleware.formpost_form import Form, FormError
-from objstore.middleware.staticweb_page import Directory, Web, render
-from objstore.middleware.tempurl import Tempurl, TempurlSettings
-from objstore.middleware.tempurl_link import Link, parse_expiry
+from objstore.middleware.signed.form_parser import Form, FormError
+from objstore.middleware.signed.formpost import Formpost, FormpostSettings
+from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
+from objstore.middleware.signed.tempurl_signature import Link, parse_expiry
+from objstore.middleware.web.directory_page import Directory, Web, render
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.http.framing import ChunkedDecoder, ClosedEarly, FramingError, FramingLimits, chunk_head
-from objstore.http.head import HeadError, HeadLimits, HeadScanner, head_bytes, parse_request, parse_response
+from objstore.http.protocol.framing import ChunkedDecoder, ClosedEarly, FramingError, FramingLimits, chunk_head
+from objstore.http.protocol.head import HeadError, HeadLimits, HeadScanner, head_bytes, parse_request, parse_response
 from tests.support import bounds
 
 HEADS = HeadLimits()

@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from objstore.core.timestamp import Timestamp, encode
+from objstore.db.container.shards import merge_shard
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, split_bytes
 from objstore.db.metadata import merged
-from objstore.db.shards import merge_shard
 from objstore.wire.shard_range import ShardRange
 
 TICKS = st.integers(170_000_000_000_000, 170_000_000_000_006)

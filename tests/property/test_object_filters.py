@@ -8,15 +8,15 @@ from hypothesis import strategies as st
 
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
-from objstore.http.environ import INFO
-from objstore.http.response import Response
+from objstore.http.wsgi.environ import INFO
+from objstore.http.wsgi.response import Response
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.dlo import Dlo, DloSettings
-from objstore.middleware.slo.filter import Slo
-from objstore.middleware.slo.settings import SloSettings
-from objstore.middleware.symlink import Symlink, SymlinkSettings
-from objstore.middleware.versioning.filter import VersionedWrites
-from objstore.middleware.versioning.settings import VersionedWritesSettings
+from objstore.middleware.objects.dlo import Dlo, DloSettings
+from objstore.middleware.objects.slo.filter import Slo
+from objstore.middleware.objects.slo.settings import SloSettings
+from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.middleware.objects.versioning.filter import VersionedWrites
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send

@@ -7,16 +7,16 @@ from hypothesis import strategies as st
 
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.limits import Limits
-from objstore.http.environ import INFO
-from objstore.http.head import HeadError
-from objstore.http.proxy_line import client_address
+from objstore.http.protocol.head import HeadError
+from objstore.http.protocol.proxy_line import client_address
+from objstore.http.wsgi.environ import INFO
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.cname_lookup import CnameLookup, CnameLookupSettings
-from objstore.middleware.copy import Copy
-from objstore.middleware.domain_remap import DomainRemap, DomainRemapSettings
-from objstore.middleware.name_check import NameCheck, NameCheckSettings
-from objstore.middleware.read_only import ReadOnly, ReadOnlySettings
-from objstore.runtime.dns_query import Alias, CannotAsk
+from objstore.middleware.limits.name_check import NameCheck, NameCheckSettings
+from objstore.middleware.limits.read_only import ReadOnly, ReadOnlySettings
+from objstore.middleware.objects.copy import Copy
+from objstore.middleware.web.cname_lookup import CnameLookup, CnameLookupSettings
+from objstore.middleware.web.domain_remap import DomainRemap, DomainRemapSettings
+from objstore.runtime.net.dns_query import Alias, CannotAsk
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send

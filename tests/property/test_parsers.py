@@ -13,18 +13,20 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from objstore.core import accept, acl, conditional, listing, ranges
+from objstore.authz import swift_acl
+from objstore.core import listing
 from objstore.core.errors import BadRequest
+from objstore.core.http import accept, conditional, ranges
 from objstore.core.limits import Limits
 from objstore.core.names import client_path, quoted, text_of, wsgi_of
 from objstore.core.quota import is_settable, limit_of
 from objstore.core.row_etag import joined, split
 from objstore.core.signatures import Signature
 from objstore.core.sync_realms import Realms, SyncAuth
-from objstore.middleware.slo import wanted
-from objstore.middleware.slo.manifest import BrokenManifest, Manifest
-from objstore.middleware.tempauth_tokens import TokenKeys
-from objstore.proxy.expiry import delete_at
+from objstore.middleware.auth.tempauth.tokens import TokenKeys
+from objstore.middleware.objects.slo import client_manifest
+from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest
+from objstore.proxy.handlers.expiry import delete_at
 from tests.support import bounds
 
 LINE = Limits().max_header_size
@@ -92,15 +94,15 @@ def test_conditions(text):
 @given(header(".r:", ".ref", ".rlistings", "*", "-", ".example.com", "account:user", "*:*"), st.booleans())
 def test_acls_of_containers(text, for_writing):
     with bounds.a_second():
-        acl.parse(text)
-        acl.referrer_allowed(text, [".example.com", "-bad", text])
+        swift_acl.parse(text)
+        swift_acl.referrer_allowed(text, [".example.com", "-bad", text])
         try:
-            cleaned = acl.clean(text, for_writing=for_writing)
+            cleaned = swift_acl.clean(text, for_writing=for_writing)
         except BadRequest:
             return
-        assert acl.clean(cleaned, for_writing=for_writing) == cleaned
+        assert swift_acl.clean(cleaned, for_writing=for_writing) == cleaned
     if for_writing:
-        assert not acl.parse(cleaned).referrers
+        assert not swift_acl.parse(cleaned).referrers
 
 
 json_values = st.recursive(
@@ -122,12 +124,12 @@ broken_json = st.builds(
 )
 def test_acls_of_accounts(text):
     with bounds.a_second():
-        acl.parse_account(text)
+        swift_acl.parse_account(text)
         try:
-            cleaned = acl.clean_account(text)
+            cleaned = swift_acl.clean_account(text)
         except BadRequest:
             return
-        assert acl.clean_account(cleaned) == cleaned
+        assert swift_acl.clean_account(cleaned) == cleaned
 
 
 manifests = st.lists(
@@ -147,8 +149,8 @@ def test_manifests_of_clients(body):
     data = body if isinstance(body, bytes) else body.encode()
     with bounds.a_second():
         try:
-            found = wanted.parse(data, "/c/own", 1000)
-        except (wanted.NotAManifest, wanted.TooManySegments, wanted.BadEntries):
+            found = client_manifest.parse(data, "/c/own", 1000)
+        except (client_manifest.NotAManifest, client_manifest.TooManySegments, client_manifest.BadEntries):
             return
     assert found and any(segment.data is None for segment in found)
 
@@ -166,8 +168,8 @@ def test_manifests_that_are_stored(body):
 @pytest.mark.parametrize("unit", [b"[", b'{"a":', b"[[", b'[{"path":', b'"', b"\\", b"[1,", b"1", b"-", b" ", b"\x00"])
 def test_a_manifest_of_eight_mebibytes_is_judged_within_a_second(unit):
     """The largest body there is (formats, max_manifest_size)."""
-    with bounds.a_second(), pytest.raises((wanted.NotAManifest, wanted.BadEntries)):
-        wanted.parse(unit * ((8 << 20) // len(unit)), "/c/own", 1000)
+    with bounds.a_second(), pytest.raises((client_manifest.NotAManifest, client_manifest.BadEntries)):
+        client_manifest.parse(unit * ((8 << 20) // len(unit)), "/c/own", 1000)
 
 
 @fuzz

@@ -7,8 +7,7 @@ from collections import Counter
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from objstore.cluster.change_plan import Usage
-from objstore.cluster.changes import (
+from objstore.cluster.rebalance.changes import (
     AddDrives,
     Continue,
     DrainDrive,
@@ -18,9 +17,10 @@ from objstore.cluster.changes import (
     RemoveNode,
     ReplaceDrive,
 )
-from objstore.cluster.device_changes import ChangeRefused, concerned
-from objstore.cluster.placement import place
-from objstore.ring.builder_file import state_of
+from objstore.cluster.rebalance.device_changes import ChangeRefused, concerned
+from objstore.cluster.rebalance.placement import place
+from objstore.cluster.rebalance.plan import Usage
+from objstore.ring.builder.file import state_of
 from tests.support.ring_holder import NOW_S, make_builder, node
 
 HOUR_S = 3600

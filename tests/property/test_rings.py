@@ -8,10 +8,10 @@ from collections import Counter
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from objstore.ring.builder import RingBuilder
-from objstore.ring.builder_file import builder_of, state_of
-from objstore.ring.fileformat import read, written
-from objstore.ring.new_device import NewDevice
+from objstore.ring.builder.file import builder_of, state_of
+from objstore.ring.builder.new_device import NewDevice
+from objstore.ring.builder.state import RingBuilder
+from objstore.ring.formats.ring_file import read, written
 
 HOUR_S = 3600
 REBALANCES_MAX = 16  # Far more than any sequence has ever needed to come to rest.

@@ -10,10 +10,10 @@ from hypothesis import example, given, seed, settings
 from hypothesis import strategies as st
 
 from objstore.core.errors import BadRequest
-from objstore.s3.documents import document, parsed
-from objstore.s3.errors import S3Error
-from objstore.s3.payload import Chunks, Payload
-from objstore.s3.signature_v4 import canonical_query
+from objstore.s3.auth.payload import Chunks, Payload
+from objstore.s3.auth.signature_v4 import canonical_query
+from objstore.s3.protocol.documents import document, parsed
+from objstore.s3.protocol.errors import S3Error
 from tests.s3.signing import unsigned_chunks
 from tests.support import bounds
 from tests.unit.s3.world import OK, World

@@ -19,24 +19,23 @@ from contextlib import suppress
 
 import pytest
 
-from objstore.core import cors_rules
-from objstore.core.bucket_policy import POLICY_BYTES_MAX
+from objstore.authz.policy.conditions import read_conditions
+from objstore.authz.policy.document import POLICY_BYTES_MAX
+from objstore.authz.policy.wildcards import matches, resolved
 from objstore.core.errors import DomainError
-from objstore.core.policy_conditions import read_conditions
-from objstore.core.wildcards import matches, resolved
-from objstore.http.framing import ChunkedDecoder, FramingLimits, LengthDecoder
-from objstore.http.head import HeadError, HeadLimits, parse_request
-from objstore.http.input import RequestInput
-from objstore.http.reading import BodyReader
-from objstore.http.yielding import YieldingBody
-from objstore.middleware.archive import ArchiveError, members
-from objstore.middleware.formpost_form import Form, FormError
-from objstore.middleware.slo import wanted
-from objstore.runtime.several import several
-from objstore.s3 import control_characters
-from objstore.s3.documents import BODY_BYTES_MAX, parsed
-from objstore.s3.errors import S3Error
-from objstore.s3.payload import Chunks, Payload
+from objstore.http.protocol.framing import ChunkedDecoder, FramingLimits, LengthDecoder
+from objstore.http.protocol.head import HeadError, HeadLimits, parse_request
+from objstore.http.server.input import RequestInput
+from objstore.http.server.yielding import YieldingBody
+from objstore.http.transport.body_reader import BodyReader
+from objstore.middleware.bulk.archive import ArchiveError, members
+from objstore.middleware.objects.slo import client_manifest
+from objstore.middleware.signed.form_parser import Form, FormError
+from objstore.runtime.concurrency.bounded_map import several
+from objstore.s3.auth.payload import Chunks, Payload
+from objstore.s3.protocol import control_characters, cors_rules
+from objstore.s3.protocol.documents import BODY_BYTES_MAX, parsed
+from objstore.s3.protocol.errors import S3Error
 from tests.support import bounds
 from tests.support.http import running_server
 
@@ -78,7 +77,7 @@ def xml(body):
 
 
 def manifest(body):
-    return wanted.parse(body, "/c/own", 1000)
+    return client_manifest.parse(body, "/c/own", 1000)
 
 
 def http_chunks(body):
@@ -225,7 +224,7 @@ def test_the_largest_legitimate_bodies_are_accepted():
     assert {control_characters.meant(each.findtext("Key")) for each in delete} == {"\1\2\3\4\5\6\7\10" * 128}
     segment = {"path": "c/" + '[{,"\\' * 200, "etag": "e", "size_bytes": 1, "range": "0-0"}
     assert len(manifest(json.dumps([segment] * 1000 + [{"data": "YQ=="}] * 9000).encode())) == 10_000
-    with pytest.raises(wanted.TooManySegments, match="inline data included"):
+    with pytest.raises(client_manifest.TooManySegments, match="inline data included"):
         manifest(json.dumps([segment] + [{"data": "YQ=="}] * 10_000).encode())
     records = pax_record(b"path", b"c/" + b"7" * 1024) + pax_record(b"SCHILY.xattr.fork", bytes(range(256)) * 2000)
     assert archive(pax(records)) == ["c/" + "7" * 1024]
@@ -320,7 +319,7 @@ def test_repeated_headers_are_no_longer_than_one_header():
 
 # Regular expressions
 
-PACKAGES = ("core", "http", "middleware", "s3", "proxy", "console")
+PACKAGES = ("core", "http", "authz", "middleware", "s3", "proxy", "console")
 METHODS = "match|fullmatch|search|sub|split|findall|finditer"
 
 

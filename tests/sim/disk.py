@@ -9,7 +9,7 @@ from typing import Any
 
 import eventlet
 
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from tests.sim.host import HOST, Process, acting
 from tests.support.durability import Shadow
 

@@ -310,7 +310,7 @@ def install() -> None:
 
 def _install_unreported() -> None:
     """Marks say by the simulated clock since when rows may be missing: names have to have its dates, too."""
-    from objstore.storage import unreported
+    from objstore.storage.files.outbox import intent_markers
 
     def boot_id() -> str:
         process = current_process()
@@ -321,8 +321,8 @@ def _install_unreported() -> None:
 
         return SimFs.named_ns.get(path, time.time_ns()) if os.path.exists(path) else 0
 
-    unreported.boot_id = boot_id
-    unreported.changed_ns = changed_ns
+    intent_markers.boot_id = boot_id
+    intent_markers.changed_ns = changed_ns
 
 
 def _install_threads() -> None:
@@ -354,7 +354,7 @@ def _install_threads() -> None:
     green.ThreadPool.start = start
     green.ThreadPool.start_holding = start_holding
 
-    from objstore.runtime import drive_health
+    from objstore.runtime.disk import drive_health
 
     # Circuit breakers belong to a process, and here all processes would share them.
     drive_health.Drives.find = lambda drives, path: None
@@ -362,7 +362,7 @@ def _install_threads() -> None:
 
 def _install_sweeps() -> None:
     """All processes share one reactor here: its sweep must outlive whoever happened to set it."""
-    from objstore.runtime import watch
+    from objstore.runtime.concurrency import watch
 
     def sweep_at(reactor: Any, deadline: float) -> None:
         if reactor._cancel_sweep is not None:
@@ -375,18 +375,18 @@ def _install_sweeps() -> None:
 
 
 def _install_addresses() -> None:
-    from objstore.runtime import netinfo
+    from objstore.runtime.net import interfaces
 
     def addresses() -> list[str]:
         process = current_process()
         return [process.node.ip] if process is not None and process.node is not None else []
 
-    netinfo.netifaces = None
-    netinfo._from_kernel = addresses
+    interfaces.netifaces = None
+    interfaces._from_kernel = addresses
 
 
 def _install_files() -> None:
-    from objstore.runtime import fs
+    from objstore.runtime.disk import fs
     from tests.sim.disk import SimFs
 
     class Anywhere(SimFs):
@@ -394,7 +394,7 @@ def _install_files() -> None:
             super().__init__()
 
     fs.Fs = Anywhere
-    from objstore.runtime import green_fs
+    from objstore.runtime.disk import green_fs
 
     green_fs.GreenFs = Anywhere
 
@@ -402,9 +402,9 @@ def _install_files() -> None:
 def _install_looks() -> None:
     """Files have the real machine's modification times. A pass that remembers how databases stood is shown what is in
     them instead, and when it first saw that."""
-    from objstore.container.passes import seen
+    from objstore.container.passes.update import change_tracker
 
-    plain = seen.look
+    plain = change_tracker.look
     first_seen_ns: dict[tuple[str, Any], int] = {}
 
     def look(location: Any) -> Any:
@@ -414,15 +414,15 @@ def _install_looks() -> None:
         paths = [*location.files(), location.pending_path]
         files = tuple((path, 0, zlib.crc32(Path(path).read_bytes())) for path in paths if os.path.exists(path))
         newest_ns = first_seen_ns.setdefault((location.directory, files), int(_wall_s() * 1e9))
-        return seen.Look(files, newest_ns)
+        return change_tracker.Look(files, newest_ns)
 
-    seen.look = look
+    change_tracker.look = look
 
 
 def _install_stamps() -> None:
     """For the same reason a stamp is made of what is below a directory. The real disk's count of files says nothing."""
-    from objstore.core.stamps import STAMP_BYTES
-    from objstore.runtime import stamps
+    from objstore.core.change_tokens import STAMP_BYTES
+    from objstore.runtime.disk import change_tokens
 
     def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
         digest = hashlib.blake2b(digest_size=STAMP_BYTES)
@@ -434,7 +434,7 @@ def _install_stamps() -> None:
                     digest.update(Path(f"{folder}/{name}").read_bytes())
         return digest.digest()
 
-    stamps.stamp_of = stamp_of
-    from objstore.replication import patrol
+    change_tokens.stamp_of = stamp_of
+    from objstore.replication import scrub
 
-    patrol.file_count = lambda path: 0
+    scrub.file_count = lambda path: 0

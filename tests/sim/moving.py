@@ -2,7 +2,7 @@
 
 The seed chooses the change (a drive is added, drained or given another weight), what is lost, when, and whether it
 returns or is removed from the rings. Rings reach each machine up to RINGS_KNOWN_S apart, and a step follows on the same
-evidence as in a real cluster (objstore/cluster/settled.py). Three things are checked:
+evidence as in a real cluster (objstore/cluster/health/convergence.py). Three things are checked:
 
     availability   every request gets a response that is not a 5xx
     consistency    judge.py finds an order that explains the responses
@@ -20,10 +20,10 @@ from collections.abc import Iterator, Sequence
 
 import eventlet
 
-from objstore.cluster.settled import clean_jobs
-from objstore.ring.new_device import NewDevice
+from objstore.cluster.health.convergence import clean_jobs
+from objstore.consistency.sync_state import withhold
+from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.reload import CHECK_INTERVAL_S
-from objstore.runtime.votes import withhold
 from tests.sim.conversation import STAYS, Request
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST

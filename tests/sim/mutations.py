@@ -10,28 +10,31 @@ from collections.abc import Callable
 from typing import Any
 
 from objstore.account.passes.reap import AccountReaper
+from objstore.consistency import in_sync_replicas, write_quorum
+from objstore.consistency.sync_state import Votes
+from objstore.consistency.write_quorum import WriteQuorum
 from objstore.container.account_update import AccountUpdates
-from objstore.container.passes.reconcile import ContainerReconciler
+from objstore.container.passes.reconcile.daemon import ContainerReconciler
 from objstore.core.timestamp import ZERO
 from objstore.db import rows
-from objstore.db.tail import Tail
-from objstore.http.response import Response
-from objstore.object import body
+from objstore.db.pending.tail import Tail
+from objstore.http.wsgi.response import Response
+from objstore.object import response_body
 from objstore.object.handlers.put import PutHandler
-from objstore.object.passes import replicate
-from objstore.object.passes.deliver import Deliverer, Delivery
-from objstore.object.passes.unreported import UnreportedRows
-from objstore.object.update import ContainerUpdates
-from objstore.proxy import agreed_read, database_dates, quorum, timestamps, voters
-from objstore.proxy.object_change import Changes
-from objstore.proxy.quorum import WriteQuorum
-from objstore.replication import db_replicator
+from objstore.object.passes.replicate import daemon
+from objstore.object.passes.replicate.transfer import Deliverer, Delivery
+from objstore.object.passes.update.unreported import UnreportedRows
+from objstore.object.updates.container_updates import ContainerUpdates
+from objstore.proxy.consistency import database_timestamps
+from objstore.proxy.handlers.object_change import Changes
+from objstore.proxy.read import object_quorum
+from objstore.proxy.write import timestamps
+from objstore.replication.databases import replicator
 from objstore.ring import moves
-from objstore.runtime.votes import Votes
-from objstore.storage import cleanup, resolve
-from objstore.storage.disk import DiskEngine
-from objstore.storage.promises import Admission
-from objstore.wire.times import Digest
+from objstore.storage.files import cleanup, resolve
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.promises import Admission
+from objstore.wire.consistency.times import Digest
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -62,12 +65,12 @@ def _early_removal() -> None:
             found.setdefault(replica.hash_hex[-3:], []).append(replica)
         return found
 
-    replicate.removable = removable
+    daemon.removable = removable
 
 
 def _early_database_removal() -> None:
     """A handoff's database goes whatever the primaries said."""
-    db_replicator.may_remove_handoff = lambda *_, **__: True
+    replicator.may_remove_handoff = lambda *_, **__: True
 
 
 def _one_is_enough() -> None:
@@ -88,7 +91,7 @@ def _oldest_wins() -> None:
 
 def _unchecked_reads() -> None:
     """Bodies are sent as they are found."""
-    body.BodyChecker.problem = property(lambda self: None)
+    response_body.BodyChecker.problem = property(lambda self: None)
 
 
 def _rows_unsynced() -> None:
@@ -145,12 +148,12 @@ def _deleted_before_it_was_moved() -> None:
 def _one_answer() -> None:
     """A read believes the first primary that answers."""
 
-    class Hasty(agreed_read.Agreement):
+    class Hasty(object_quorum.Agreement):
         def __init__(self, count: int) -> None:
             super().__init__(count)
             self.majority = 1
 
-    agreed_read.Agreement = Hasty
+    object_quorum.Agreement = Hasty
 
 
 def _clocks_trusted() -> None:
@@ -160,7 +163,7 @@ def _clocks_trusted() -> None:
 
 def _containers_trust_clocks() -> None:
     """A change of a container is dated by the clock, and for good."""
-    database_dates.after = lambda latest, now: now
+    database_timestamps.after = lambda latest, now: now
 
 
 def _accounts_hear_later() -> None:
@@ -192,12 +195,12 @@ def _a_vote_for_an_emptied_disk() -> None:
 
 def _a_quorum_less() -> None:
     """A write is acknowledged when one primary has it."""
-    quorum.majority = lambda replica_count: 1
+    write_quorum.majority = lambda replica_count: 1
 
 
 def _old_rings_trusted() -> None:
     """Whom a proxy takes for a primary is one."""
-    voters.PRIMARIES = "x-nothing"
+    in_sync_replicas.PRIMARIES = "x-nothing"
 
 
 def _nothing_withdrawn() -> None:

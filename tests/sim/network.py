@@ -25,10 +25,10 @@ from typing import Any
 
 import eventlet
 
-from objstore.http import pool
-from objstore.http.client import ConnectFailed, ConnectTimedOut
-from objstore.http.server import Server
-from objstore.http.stream import PlainStream, prepare
+from objstore.http.client import pool
+from objstore.http.client.api import ConnectFailed, ConnectTimedOut
+from objstore.http.server.listener import Server
+from objstore.http.transport.stream import PlainStream, prepare
 from tests.sim.host import HOST, Process, current_process
 
 Address = tuple[str, int]

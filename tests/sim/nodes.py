@@ -16,13 +16,13 @@ from objstore.config.cluster import load_cluster
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.container.app import app_factory as container_factory
 from objstore.core.timestamp import Timestamp
+from objstore.daemon.context import Surroundings
 from objstore.daemon.runner import Runner, Schedule
-from objstore.daemon.surroundings import Surroundings
 from objstore.object.app import app_factory as object_factory
-from objstore.object.passes.deliver import Small
+from objstore.object.passes.replicate.transfer import Small
 from objstore.proxy.app import app_factory as proxy_factory
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST, Ended, Process
 from tests.sim.network import Network, SimServer

@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING
 
 import eventlet
 
-from objstore.object.passes import replicate_boot
-from objstore.object.passes.deliver import Small
-from objstore.replication import db_factory
-from objstore.replication.db_rsync import Rsync
-from objstore.replication.rsync_push import TEMPORARY_PATTERN, Pushed, RsyncPush
+from objstore.object.passes.replicate import factory
+from objstore.object.passes.replicate.transfer import Small
+from objstore.replication.databases import factory as db_factory
+from objstore.replication.databases.rsync import Rsync
+from objstore.replication.objects.rsync import TEMPORARY_PATTERN, Pushed, RsyncPush
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST, Ended, Process, current_process
 from tests.support.durability import Content
@@ -58,7 +58,7 @@ def install(world: World) -> None:
             node.daemon_settings[name] = {**node.daemon_settings.get(name, {}), **settings}
         # Nothing goes in-band for being small.
         node.travels_in_band = Small(0, 0)
-    replicate_boot.is_installed = db_factory.is_installed = lambda: True
+    factory.is_installed = db_factory.is_installed = lambda: True
     RsyncPush.run = lambda self, command, path, _: transfers.objects(command, path)  # type: ignore[method-assign]
     Rsync.push = lambda self, command, _: transfers.database(command)  # type: ignore[method-assign]
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import eventlet
 
-from objstore.replication import catching_up
+from objstore.replication import backfill
 from tests.sim import moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import Clients
@@ -156,7 +156,7 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # Nobody looks at the counts of the account.
     if "moved" not in names and script is not moving.script:
-        catching_up.RING_KNOWN_S = 0.0  # The rings stay as they are: nobody has to wait until all know them.
+        backfill.RING_KNOWN_S = 0.0  # The rings stay as they are: nobody has to wait until all know them.
     for builder in world.builders.values():
         builder.set_overload(_OVERLOAD)
     world.start("strong")

@@ -9,10 +9,10 @@ from typing import Any
 
 from objstore.config.cluster import load_cluster
 from objstore.ring import moves
-from objstore.ring.builder import RingBuilder
-from objstore.ring.fileformat import load, save
+from objstore.ring.builder.new_device import NewDevice
+from objstore.ring.builder.state import RingBuilder
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
-from objstore.ring.new_device import NewDevice
 from tests.sim.host import HOST, Process
 from tests.sim.network import Network
 from tests.sim.nodes import PORTS, Node, make_proxy

@@ -16,27 +16,29 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
-from objstore.admin import token_keys
-from objstore.admin.node_report import node_report
-from objstore.admin.request_day import day_report
-from objstore.admin.user_nodes import change_here, put_keys_here
-from objstore.cluster import agent, drives, first_node, joining, token
-from objstore.cluster.agent_app import AgentApp
-from objstore.cluster.calls import Calls, peer_of
-from objstore.cluster.certificate import CERTIFICATE_FILE, KEY_FILE
-from objstore.cluster.channel import Peer
-from objstore.cluster.client import HolderClient, connect
-from objstore.cluster.cluster_key import KeyRing
+from objstore.admin.reports.node_report import node_report
+from objstore.admin.reports.request_history import day_report
+from objstore.admin.users import token_keys
+from objstore.admin.users.propagation import change_here, put_keys_here
+from objstore.cluster.agent import join, service
+from objstore.cluster.agent.app import AgentApp
+from objstore.cluster.agent.client import HolderClient, connect
+from objstore.cluster.agent.join import JoinPlan
+from objstore.cluster.agent.rpc import Calls, peer_of
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.first_node import FirstNode
-from objstore.cluster.init import InitPlan
-from objstore.cluster.joining import JoinPlan
-from objstore.http.server import Server
-from objstore.http.tls import server_context
+from objstore.cluster.setup import drives, first_node
+from objstore.cluster.setup.first_node import FirstNode
+from objstore.cluster.setup.init import InitPlan
+from objstore.cluster.trust import join_token
+from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
+from objstore.cluster.trust.channel import Peer
+from objstore.cluster.trust.cluster_key import KeyRing
+from objstore.http.server.listener import Server
+from objstore.http.transport.tls import server_context
 from objstore.runtime import green
-from objstore.runtime.at_once import within
-from objstore.runtime.fs import Fs
-from objstore.runtime.listen import listen
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import listen
 from tests.support.http import PATIENCE_S, LogLines
 from tests.support.ports import PortBlock
 
@@ -50,7 +52,7 @@ class Node:
     def __init__(self, agents: Agents, directory: ClusterDirectory, ip: str) -> None:
         self.directory = directory
         self.ip = ip
-        self.agent: agent.Agent | None = None
+        self.agent: service.Agent | None = None
         self._agents = agents
         self._ended: Callable[[], None] = lambda: None
 
@@ -60,11 +62,11 @@ class Node:
 
     @property
     def id(self) -> str:
-        return agent.own_membership(self.etc, Fs())[0].node_id
+        return service.own_membership(self.etc, Fs())[0].node_id
 
     @property
     def peer(self) -> Peer:
-        me = agent.own_membership(self.etc, Fs())[0].me
+        me = service.own_membership(self.etc, Fs())[0].me
         assert me is not None
         return peer_of(me)
 
@@ -78,7 +80,7 @@ class Node:
 
     def start(self, fs: Fs | None = None) -> Node:
         """fs: the agent's, of a test that breaks it."""
-        self.agent = agent.opened(
+        self.agent = service.opened(
             self.directory,
             within,
             fs=fs,
@@ -121,7 +123,7 @@ class Agents:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.nodes: list[Node] = []
-        self.token: token.Token | None = None
+        self.token: join_token.Token | None = None
         self.log = LogLines()
         self.logger = logging.getLogger("objstore.agent")
         self._ports = PortBlock()
@@ -176,15 +178,15 @@ class Agents:
         number = len(self.nodes) + 1
         directory = ClusterDirectory(self.root / f"c{number}")
         plan = self.plan(number, zone or f"z{number}", **changes)
-        self.blocking(joining.join, directory, plan, self.new_token(), fs or Fs(), lambda _: None)
+        self.blocking(join.join, directory, plan, self.new_token(), fs or Fs(), lambda _: None)
         return self._node(directory, plan.ip)
 
-    def new_token(self) -> token.Token:
+    def new_token(self) -> join_token.Token:
         """The first node's, then others."""
         if self.token is not None:
             found, self.token = self.token, None
             return found
-        return token.parse(self.blocking(self.nodes[0].client().new_token))
+        return join_token.parse(self.blocking(self.nodes[0].client().new_token))
 
     def _node(self, directory: ClusterDirectory, ip: str) -> Node:
         node = Node(self, directory, ip).start()

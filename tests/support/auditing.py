@@ -2,9 +2,9 @@
 
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.pass_ import EVERYTHING, PassReport
-from objstore.object.passes.audit import ObjectAuditor
-from objstore.object.passes.audit_settings import ObjectAuditorSettings
-from objstore.runtime.devices import Devices
+from objstore.object.passes.audit.daemon import ObjectAuditor
+from objstore.object.passes.audit.settings import ObjectAuditorSettings
+from objstore.runtime.disk.devices import Devices
 from tests.support.objects import SECRETS
 
 AT = 1_700_000_000.0

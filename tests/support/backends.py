@@ -13,7 +13,7 @@ from objstore.container.settings import ContainerServerSettings
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies, Policy
-from objstore.http.dispatch import BackendApp
+from objstore.http.wsgi.dispatch import BackendApp
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"wire-prefix", b"wire-suffix")

@@ -8,21 +8,21 @@ import time
 from urllib.parse import unquote
 
 from objstore.core.limits import Limits
-from objstore.middleware.bulk import Bulk, BulkSettings
-from objstore.middleware.container_quotas import ContainerQuotas
-from objstore.middleware.copy import Copy
-from objstore.middleware.dlo import Dlo, DloSettings
+from objstore.middleware.auth.tempauth.filter import Tempauth
+from objstore.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
+from objstore.middleware.limits.container_quotas import ContainerQuotas
 from objstore.middleware.listing_formats import ListingFormats
-from objstore.middleware.slo.filter import Slo
-from objstore.middleware.slo.settings import SloSettings
-from objstore.middleware.staticweb import Staticweb, StaticwebSettings
-from objstore.middleware.symlink import Symlink, SymlinkSettings
-from objstore.middleware.tempauth import Tempauth
-from objstore.middleware.tempauth_settings import TempauthSettings
-from objstore.middleware.tempurl import Tempurl, TempurlSettings
-from objstore.middleware.versioning.filter import VersionedWrites
-from objstore.middleware.versioning.settings import VersionedWritesSettings
+from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.dlo import Dlo, DloSettings
+from objstore.middleware.objects.slo.filter import Slo
+from objstore.middleware.objects.slo.settings import SloSettings
+from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.middleware.objects.versioning.filter import VersionedWrites
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
+from objstore.middleware.web.staticweb import Staticweb, StaticwebSettings
 from objstore.s3.filter import S3
 from objstore.s3.settings import S3Settings
 from tests.s3.signing import Signer, sha256

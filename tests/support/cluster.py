@@ -30,9 +30,9 @@ from urllib.parse import quote, urlsplit
 
 from objstore.cli.main import main
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.init import InitPlan
+from objstore.cluster.setup.init import InitPlan
 from objstore.config.inifile import read_ini
-from objstore.runtime import control, process
+from objstore.runtime.process import control, current
 from tests.replay.client import Answer, Outgoing, exchange, head_bytes
 from tests.replay.placeholders import to_bytes
 from tests.support import warm
@@ -188,7 +188,7 @@ class Cluster:
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 cwd=_ROOT,
-                preexec_fn=functools.partial(process.die_with_parent, os.getpid()),
+                preexec_fn=functools.partial(current.die_with_parent, os.getpid()),
             )
         return self._process
 

@@ -15,19 +15,20 @@ from objstore.config.cluster import load_cluster
 from objstore.container.passes.replicate import Containers
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.db import account, container
-from objstore.db.account import AccountBroker
-from objstore.db.container import ContainerBroker
+from objstore.db.account import broker
+from objstore.db.account.broker import AccountBroker
+from objstore.db.container import broker as container
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Databases
-from objstore.db.outbound import local_state
-from objstore.http.client import ConnectionPool
-from objstore.peers.db_replicas import DatabasePeers
-from objstore.replication.db_file import Files
-from objstore.replication.db_replicator import DatabaseReplicator, Options
-from objstore.replication.db_sender import Limits, Sender
-from objstore.ring.fileformat import load
+from objstore.db.replication.outbound import local_state
+from objstore.http.client.api import ConnectionPool
+from objstore.peers.database_replication import DatabasePeers
+from objstore.replication.databases.file_transfer import Files
+from objstore.replication.databases.replicator import DatabaseReplicator, Options
+from objstore.replication.databases.sender import Limits, Sender
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.databases import NOW, row
 
 ACCOUNT = "AUTH_v"
@@ -45,7 +46,7 @@ class Replicas:
         self.cluster = load_cluster(nodes.directory)
         self.ring = load(nodes.directory / f"{kind}.ring.gz")
         self.pool = ConnectionPool()
-        self.databases = Databases(account.KIND if kind == "account" else container.KIND, LOGGER)
+        self.databases = Databases(broker.KIND if kind == "account" else container.KIND, LOGGER)
 
     def close(self):
         self.pool.close()

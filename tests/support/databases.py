@@ -9,12 +9,13 @@ from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
-from objstore.db import account, container
-from objstore.db.account import AccountBroker
-from objstore.db.container import ContainerBroker
+from objstore.db.account import broker
+from objstore.db.account.broker import AccountBroker
+from objstore.db.container import broker as container
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.merge import ObjectRow
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
 VECTORS = Path(__file__).parents[1] / "vectors" / "disk"
@@ -32,7 +33,7 @@ def container_databases(fs: Fs | None = None) -> Databases:
 
 
 def account_databases(fs: Fs | None = None) -> Databases:
-    return Databases(account.KIND, LOGGER, fs or Fs(time.sleep))
+    return Databases(broker.KIND, LOGGER, fs or Fs(time.sleep))
 
 
 def device(tmp_path: Path, name: str = "sda1") -> str:

@@ -1,7 +1,7 @@
 """A stand-in for an LDAP directory: binds and searches over a real socket, TLS and StartTLS included.
 
 Entries are {dn: {attribute: [values]}}. A search knows `(a=b)`, `(&…)` and `(|…)`, and does not tell `Bob` from `bob`,
-as directories do not. Enough for one filter's questions; tests/unit/middleware/ldap/test_slapd.py asks a real one.
+as directories do not. Enough for one filter's questions; tests/unit/middleware/auth/ldap/test_slapd.py asks a real one.
 """
 
 from __future__ import annotations

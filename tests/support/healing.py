@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol
 
-from objstore.cluster.servers import ServerFile, read_servers
+from objstore.cluster.local.servers import ServerFile, read_servers
 from tests.support.cluster import PATIENCE_S, Cluster
 from tests.support.final_check import Answer, FinalCheck, Problem
 from tests.support.ledger import Ledger
@@ -26,7 +26,7 @@ ROUNDS_MAX = 12
 """One is enough for most harm; whatever is not mended after so many is not going to be."""
 HEAL_S = 90.0
 """Rounds go on for so long at least: an account is told of a container again after twice the time since its last change
-(container/passes/update.py), and a fast machine is through with twelve rounds before that."""
+(container/passes/update/daemon.py), and a fast machine is through with twelve rounds before that."""
 
 SETTINGS = (
     ("proxy", "app:proxy-server", "error_suppression_interval", 1),

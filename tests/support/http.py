@@ -10,10 +10,10 @@ from types import ModuleType
 
 import pytest
 
-from objstore.http.environ import WSGIApp
-from objstore.http.server import Server, ServerLimits
+from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.wsgi.environ import WSGIApp
 from objstore.runtime import green
-from objstore.runtime.addresses import SocketAddress
+from objstore.runtime.net.resolver import SocketAddress
 
 PATIENCE_S = 20.0
 """How long anything is waited for: a bound on a busy machine, not a measurement."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.proxy.error_limit import ErrorLimiter
+from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 

@@ -12,17 +12,17 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from objstore.cluster.servers import ServerFile
+from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.db.merge import split_bytes
-from objstore.middleware.slo.headers import OVERRIDE_ETAG, SLO_ETAG
-from objstore.ring.fileformat import load
+from objstore.middleware.objects.slo.headers import OVERRIDE_ETAG, SLO_ETAG
+from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from objstore.storage.examine import Damaged, examine
-from objstore.storage.layout import DeviceLayout, ObjectAddress
-from objstore.storage.resolve import resolve
+from objstore.storage.files.audit import Damaged, examine
+from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.resolve import resolve
 
 _BLOCK = 1 << 20
 

@@ -14,8 +14,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from objstore.cluster.client import HolderClient, connect
-from objstore.cluster.node_state import differing
+from objstore.cluster.agent.client import HolderClient, connect
+from objstore.cluster.state.node_state import differing
 from tests.support.cluster import Cluster, until
 from tests.support.ports import PortBlock
 

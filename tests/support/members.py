@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from objstore.cluster.members import Member, Members
+from objstore.cluster.state.members import Member, Members
 
 PORTS = {"object": 6200, "container": 6201, "account": 6202}
 

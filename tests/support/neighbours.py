@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from objstore.cluster.servers import glance
-from objstore.runtime.listen import is_free
+from objstore.cluster.local.servers import glance
+from objstore.runtime.net.listen import is_free
 from tests.support.cluster import Cluster, objstore, until
 
 

@@ -19,8 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from objstore.cluster.servers import read_servers
-from objstore.ring.fileformat import load, save
+from objstore.cluster.local.servers import read_servers
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from tests.replay.client import Answer
 from tests.support import final_check

@@ -12,14 +12,14 @@ status or the Response that it returns. What went down is in `seen`, as (method,
 from __future__ import annotations
 
 from objstore.core.limits import Limits
-from objstore.http.response import page
-from objstore.middleware.copy import Copy
-from objstore.middleware.dlo import Dlo, DloSettings
-from objstore.middleware.slo.filter import Slo
-from objstore.middleware.slo.settings import SloSettings
-from objstore.middleware.symlink import Symlink, SymlinkSettings
-from objstore.middleware.versioning.filter import VersionedWrites
-from objstore.middleware.versioning.settings import VersionedWritesSettings
+from objstore.http.wsgi.response import page
+from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.dlo import Dlo, DloSettings
+from objstore.middleware.objects.slo.filter import Slo
+from objstore.middleware.objects.slo.settings import SloSettings
+from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.middleware.objects.versioning.filter import VersionedWrites
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from tests.support.storage_nodes import ProxyClient
 
 

@@ -11,15 +11,15 @@ from urllib.parse import unquote_to_bytes
 from objstore.config.cluster import Cluster
 from objstore.core.errors import ClientDisconnected
 from objstore.core.hashing import HashSecrets
-from objstore.core.headers import environ_key
+from objstore.core.http.headers import environ_key
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies, Policy
 from objstore.http.body import TransferBody
 from objstore.object.app import build
-from objstore.object.delivery import ContainerReplica
 from objstore.object.settings import ObjectServerSettings
+from objstore.object.updates.delivery import ContainerReplica
 from objstore.storage.engine import Engine
-from objstore.storage.layout import ObjectAddress
+from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.storage.disk import DiskEngine
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Engine
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.writer import WriteSettings
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.writer import WriteSettings
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")

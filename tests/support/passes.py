@@ -11,7 +11,7 @@ from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.worker_share import WorkerShare
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.metrics import Statsd
+from objstore.runtime.telemetry.statsd import Statsd
 
 
 class ListedPass:

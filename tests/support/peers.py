@@ -17,8 +17,8 @@ from __future__ import annotations
 import socket
 from dataclasses import dataclass, field, replace
 
-from objstore.http.client import ConnectFailed, PeerBroken, PeerTimedOut
-from objstore.http.head import ResponseHead
+from objstore.http.client.api import ConnectFailed, PeerBroken, PeerTimedOut
+from objstore.http.protocol.head import ResponseHead
 from objstore.runtime import green
 
 

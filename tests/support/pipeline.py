@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from objstore.core.headers import environ_key
-from objstore.http.environ import FINISH, NOTE, Environ, Outcome, StartResponse, WSGIApp
-from objstore.http.response import Response
+from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import BytesInput, SubResponse, call
+from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Outcome, StartResponse, WSGIApp
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import BytesInput, SubResponse, call
 
 Answer = Callable[[Environ], Response]
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from objstore.ring.model import Node
 from objstore.runtime import green
-from objstore.runtime.listen import listen
+from objstore.runtime.net.listen import listen
 from tests.support.rings import make_device
 
 _LENGTH = re.compile(rb"\r\ncontent-length: ([0-9]+)\r\n", re.IGNORECASE)

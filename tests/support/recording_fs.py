@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 
 
 class PowerCut(BaseException):

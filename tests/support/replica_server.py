@@ -6,8 +6,8 @@ import json
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from objstore.http.client import ConnectionPool
-from objstore.peers.db_replicas import DatabasePeers, Place
+from objstore.http.client.api import ConnectionPool
+from objstore.peers.database_replication import DatabasePeers, Place
 from objstore.ring.model import Node
 from tests.support.http import running_server
 from tests.support.rings import make_device

@@ -16,26 +16,26 @@ from objstore.core.limits import Limits
 from objstore.core.policy import Policies, Policy
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.http.client import ConnectionPool
-from objstore.http.server import Server
+from objstore.http.client.api import ConnectionPool
+from objstore.http.server.listener import Server
 from objstore.object.app import build
-from objstore.object.passes.deliver import Deliverer
-from objstore.object.passes.here import Here, RingBook
-from objstore.object.passes.replicate import ObjectReplicator, ReplicationRules
+from objstore.object.passes.local_rings import Here, RingBook
+from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
+from objstore.object.passes.replicate.transfer import Deliverer
 from objstore.object.settings import ObjectServerSettings
 from objstore.peers.exchange import Caller
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.replicate import ReplicateCalls
-from objstore.replication.in_band import InBandSender
+from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication.objects.ssync_sender import InBandSender
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.device_threads import DeviceThreads
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.runtime.green_fs import GreenFs
-from objstore.storage.disk import DiskEngine
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.partitions import PartitionPlaces
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.green_fs import GreenFs
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.partitions import PartitionPlaces
 
 RECENT = float(int(time.time()) - 3600)
 """An hour ago: far from the age at which tombstones go, for the servers go by the real clock."""

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from objstore.cluster.changes import NodeAddress
-from objstore.cluster.device_changes import kind_of
-from objstore.ring.builder import RingBuilder
-from objstore.ring.builder_file import save_builder
-from objstore.ring.fileformat import save
-from objstore.ring.new_device import NewDevice
+from objstore.cluster.rebalance.changes import NodeAddress
+from objstore.cluster.rebalance.device_changes import kind_of
+from objstore.ring.builder.file import save_builder
+from objstore.ring.builder.new_device import NewDevice
+from objstore.ring.builder.state import RingBuilder
+from objstore.ring.formats.ring_file import save
 
 PORTS = {"object": 6200, "container": 6201, "account": 6202}
 RINGS = ("account", "container", "object", "object-1")

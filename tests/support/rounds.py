@@ -22,12 +22,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from objstore.cli import daemons
-from objstore.cli.serve import open_log
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.servers import ServerFile, read_servers
+from objstore.cluster.local.servers import ServerFile, read_servers
 from objstore.daemon.runner import Runner
-from objstore.runtime import green, process
+from objstore.node import daemons
+from objstore.node.serve import open_log
+from objstore.runtime import green
+from objstore.runtime.process import current
 
 ORDER = (
     "object-updater",
@@ -152,13 +153,13 @@ class _Worker:
     def __init__(self, files: Sequence[ServerFile], log: Path) -> None:
         ours, theirs = socket.socketpair()
         parent = os.getpid()
-        if process.fork():
+        if current.fork():
             theirs.close()
             self._stream = ours.makefile("rw")
             return
         try:
             ours.close()
-            process.die_with_parent(parent)
+            current.die_with_parent(parent)
             open_log(files[0], log, "daemons")
             stream = theirs.makefile("rw")
             runners: dict[str, Runner[Any]] = {}

@@ -5,17 +5,17 @@ call = make_call("GET", bucket="photos", query={"tagging": ""}, app=RecordingApp
 
 from __future__ import annotations
 
-from objstore.core.headers import environ_key
+from objstore.authz.access_keys import AccessKey
+from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
-from objstore.http import environ as keys
-from objstore.http.access_keys import AccessKey
-from objstore.http.response import page
 from objstore.http.status import HTTPStatus
-from objstore.s3.authentication import Signed
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.response import page
+from objstore.s3.auth.authentication import Signed
+from objstore.s3.auth.payload import UNSIGNED
 from objstore.s3.call import Call
-from objstore.s3.payload import UNSIGNED
+from objstore.s3.protocol.target import Target
 from objstore.s3.settings import S3Settings
-from objstore.s3.target import Target
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, make_environ
 

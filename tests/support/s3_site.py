@@ -15,18 +15,18 @@ from base64 import b64encode
 from urllib.parse import urlencode
 from xml.etree.ElementTree import fromstring
 
+from objstore.authz.access_keys import AccessKey
 from objstore.core.names import wsgi_of
-from objstore.http.access_keys import AccessKey
-from objstore.http.environ import DELETIONS
-from objstore.http.request import Request
-from objstore.http.response import Response
-from objstore.s3.authentication import Signed, payload_of
+from objstore.http.wsgi.environ import DELETIONS
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.s3.auth.authentication import Signed, payload_of
+from objstore.s3.auth.payload import UNSIGNED
 from objstore.s3.call import Call
-from objstore.s3.errors import S3Error
-from objstore.s3.payload import UNSIGNED
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import target_of
 from objstore.s3.routes import operation_of
 from objstore.s3.settings import S3Settings
-from objstore.s3.target import target_of
 from tests.support.object_filters import FilteredClient
 
 _IS_S3 = "test.is_s3"

@@ -6,8 +6,8 @@ import json
 
 from objstore.core.names import text_of
 from objstore.core.uploads import hidden_container
-from objstore.http.request import Request
-from objstore.http.response import Response
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
 
 ACCOUNT = "/v1/AUTH_a"
 _MAY_SEE = {"x-backend-allow-reserved-names": "true"}

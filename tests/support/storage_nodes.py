@@ -24,12 +24,12 @@ from unittest.mock import patch
 from objstore.account.app import app_factory as account_factory
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
-from objstore.http.response import plain
-from objstore.http.server import Server
-from objstore.http.subrequest import BytesInput, IteratorInput, call
+from objstore.http.server.listener import Server
+from objstore.http.wsgi.response import plain
+from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
 from objstore.object.app import app_factory as object_factory
 from objstore.proxy.app import app_factory as proxy_factory
-from objstore.ring.fileformat import save
+from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime import green
 from tests.support.pipeline import make_environ

@@ -1,4 +1,4 @@
-"""A supervised program for the tests of runtime/supervisor.py: python -m tests.support.supervised DIR
+"""A supervised program for the tests of runtime/process/supervisor.py: python -m tests.support.supervised DIR
 
 Two web workers on one socket and a node n1 of one process. Each writes its pid where the test can see it: it answers a
 connection with "<role> <node> <index> <pid> <text of DIR/setting>". DIR/broken makes plan() refuse; DIR/die makes
@@ -12,8 +12,8 @@ import sys
 from pathlib import Path
 
 from objstore.runtime import green
-from objstore.runtime.supervisor import CannotStart, Options, Supervisor
-from objstore.runtime.worker import Program, Worker
+from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.worker import Program, Worker
 
 
 def serve(directory: Path, worker: Worker) -> None:

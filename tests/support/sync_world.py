@@ -20,26 +20,26 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 from objstore.config.cluster import load_cluster
 from objstore.config.sync_realms import FILE_NAME, load_realms
-from objstore.container.passes.sync import ContainerSync, share_in
-from objstore.container.passes.sync_peer import Peer
-from objstore.container.passes.sync_settings import ContainerSyncSettings
-from objstore.core.headers import environ_key
+from objstore.container.passes.sync.daemon import ContainerSync, share_in
+from objstore.container.passes.sync.peer import Peer
+from objstore.container.passes.sync.settings import ContainerSyncSettings
+from objstore.core.http.headers import environ_key
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.container import KIND, ContainerBroker
+from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
-from objstore.http import environ as keys
-from objstore.http.internal import InternalClient
-from objstore.http.response import page
-from objstore.http.subrequest import BytesInput, IteratorInput, call
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.response import page
+from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
 from objstore.middleware import gatekeeper
-from objstore.middleware.container_sync import ContainerSync as FarFilter
-from objstore.middleware.container_sync import ContainerSyncSettings as FarSettings
-from objstore.middleware.slo.filter import Slo
-from objstore.middleware.slo.settings import SloSettings
-from objstore.middleware.symlink import Symlink, SymlinkSettings
-from objstore.ring.fileformat import load
+from objstore.middleware.objects.slo.filter import Slo
+from objstore.middleware.objects.slo.settings import SloSettings
+from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.middleware.signed.container_sync import ContainerSync as FarFilter
+from objstore.middleware.signed.container_sync import ContainerSyncSettings as FarSettings
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.object_filters import FilteredClient
 from tests.support.pipeline import make_environ
 

@@ -23,8 +23,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from objstore.runtime import process
-from objstore.runtime.priority import BEST_EFFORT, Priority, take
+from objstore.runtime.process import current
+from objstore.runtime.process.priority import BEST_EFFORT, Priority, take
 from tests.support.packages import programs
 from tests.support.seccomp import ALLOW, AT_LEAST, EQUAL, MASKED_EQUAL, NOT_EQUAL, Argument, Filter, error
 
@@ -231,7 +231,7 @@ def _no_special_bits() -> Filter:
 
 
 def main(argv: Sequence[str]) -> None:
-    process.die_with_parent(os.getppid())
+    current.die_with_parent(os.getppid())
     restrict(service_settings(Path(argv[0]).read_text()))
     os.execv(argv[1], argv[1:])
 

@@ -27,7 +27,7 @@ from setproctitle import setproctitle
 
 from objstore.cli.main import main
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
-from objstore.runtime import process
+from objstore.runtime.process import current
 from tests.support.no_orphans import reap
 
 _ROOT = Path(__file__).parents[2]
@@ -97,7 +97,7 @@ def _server() -> socket.socket:
 
 def _serve(requests: socket.socket) -> int:
     """Returns in the processes of commands, with their exit codes, and in the server at the end."""
-    importlib.import_module("objstore.cli.up")
+    importlib.import_module("objstore.cli.cluster.up")
     for group in (APP_GROUP, FILTER_GROUP, DAEMON_GROUP):
         for name in installed().names(group):
             installed().load(group, name)
@@ -113,8 +113,8 @@ def _serve(requests: socket.socket) -> int:
         text, files, _, _ = socket.recv_fds(requests, _REQUEST_BYTES, 2)
         if not text:
             return 0
-        if process.fork() == 0:
-            process.die_with_parent(server)
+        if current.fork() == 0:
+            current.die_with_parent(server)
             requests.close()
             _watch(*files)
             return _run(**json.loads(text))
@@ -126,9 +126,9 @@ def _watch(asker: int, output: int) -> None:
     """Returns in the process of the command alone."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     watcher = os.getpid()
-    pid = process.fork()
+    pid = current.fork()
     if pid == 0:
-        process.die_with_parent(watcher)
+        current.die_with_parent(watcher)
         os.close(asker)
         os.dup2(output, 1)
         os.dup2(output, 2)

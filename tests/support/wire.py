@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from objstore.http.dispatch import BackendApp
+from objstore.http.wsgi.dispatch import BackendApp
 from tests.support.wsgi import Answer, call
 
 VECTORS = Path(__file__).parents[1] / "vectors" / "wire"

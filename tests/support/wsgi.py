@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from objstore.core.headers import environ_key
+from objstore.core.http.headers import environ_key
 
 
 class MemoryBody:

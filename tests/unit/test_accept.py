@@ -1,4 +1,4 @@
-"""core/accept.py: RFC 9110 section 12.5.1, and what a reference system answered (acct-accept-*, list-accept-*)."""
+"""core/http/accept.py: RFC 9110 section 12.5.1, and what a reference system answered (acct-accept-*, list-accept-*)."""
 
 import time
 
@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.core.accept import best_match
 from objstore.core.errors import BadRequest
+from objstore.core.http.accept import best_match
 
 CHOICES = ("text/plain", "application/json", "application/xml", "text/xml")
 

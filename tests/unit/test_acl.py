@@ -1,8 +1,8 @@
-"""core/acl.py: what a reference system answered (acl-*, acct-acl-*)."""
+"""authz/swift_acl.py: what a reference system answered (acl-*, acct-acl-*)."""
 
 import pytest
 
-from objstore.core.acl import AccountAcl, clean, clean_account, parse, parse_account, referrer_allowed
+from objstore.authz.swift_acl import AccountAcl, clean, clean_account, parse, parse_account, referrer_allowed
 from objstore.core.errors import BadRequest
 
 

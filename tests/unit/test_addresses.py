@@ -1,11 +1,11 @@
-"""runtime/addresses.py: what a name stands for, and how long each address is tried."""
+"""runtime/net/resolver.py: what a name stands for, and how long each address is tried."""
 
 import socket
 
 import pytest
 
-from objstore.runtime.addresses import SocketAddress, addresses_of, in_turn
 from objstore.runtime.green import monotonic
+from objstore.runtime.net.resolver import SocketAddress, addresses_of, in_turn
 
 FOUR = [SocketAddress(socket.AF_INET, (f"192.0.2.{number}", 80)) for number in range(4)]
 

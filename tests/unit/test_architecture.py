@@ -14,11 +14,13 @@ LAYERS = (
     ("core",),
     ("config", "runtime", "wire"),
     ("ring", "http", "storage", "db", "cache"),
+    ("authz", "consistency"),
     ("peers", "daemon", "dbserver", "client"),
     ("replication",),
     ("account", "container", "object", "cluster", "proxy"),
     ("middleware", "s3"),
     ("admin",),
+    ("node",),
     ("cli", "console", "compatibility"),
 )
 LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in packages}
@@ -27,17 +29,17 @@ LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in 
 FENCED = {
     "eventlet": "runtime/green.py",
     "greenlet": "runtime/green.py",
-    "xattr": "runtime/fs.py",
-    "netifaces": "runtime/netinfo.py",
-    "setproctitle": "runtime/process.py",
+    "xattr": "runtime/disk/fs.py",
+    "netifaces": "runtime/net/interfaces.py",
+    "setproctitle": "runtime/process/current.py",
     "google_crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
-    "ldap3": "middleware/ldap/wire.py",
-    "dns": "runtime/dns_query.py",
+    "ldap3": "middleware/auth/ldap/connection.py",
+    "dns": "runtime/net/dns_query.py",
     "mimetypes": "runtime/media_types.py",
-    "prometheus_client": "runtime/exposition.py",
+    "prometheus_client": "runtime/telemetry/exposition.py",
 }
-PURE = ("core", "wire")
+PURE = ("core", "wire", "authz/policy")
 PURE_MAY_NOT = {"time.time", "os", "socket", "threading", "subprocess", "logging", "random", "sqlite3"}
 FORBIDDEN_NAMES = {"utils.py", "common.py", "helpers.py", "misc.py"}
 
@@ -83,7 +85,7 @@ def test_fenced_libraries_have_one_importer(path):
         assert owner in (None, relative(path)), f"{relative(path)} imports {name}; only {owner} may"
 
 
-@pytest.mark.parametrize("path", sorted(path for name in PURE for path in (PACKAGE / name).glob("*.py")), ids=relative)
+@pytest.mark.parametrize("path", sorted(path for name in PURE for path in (PACKAGE / name).rglob("*.py")), ids=relative)
 def test_pure_packages_are_pure(path):
     for name in imports(path):
         assert not any(name == banned or name.startswith(banned + ".") for banned in PURE_MAY_NOT), f"imports {name}"
@@ -101,9 +103,9 @@ def test_only_the_restricted_reader_unpickles():
 
 def test_trust_settings_become_tls_contexts_in_one_module():
     makers = {relative(path) for path in MODULES if re.search(r"create_default_context\(|TLS_CLIENT", path.read_text())}
-    # cluster/certificate.py has no trust settings: its peers are known by the fingerprint of their certificate.
-    expected = {"runtime/client_tls.py", "cluster/certificate.py"}
-    assert makers == expected, "make contexts of clients by objstore.runtime.client_tls.client_context()"
+    # cluster/trust/certificate.py has no trust settings: its peers are known by the fingerprint of their certificate.
+    expected = {"runtime/net/client_tls.py", "cluster/trust/certificate.py"}
+    assert makers == expected, "make contexts of clients by objstore.runtime.net.client_tls.client_context()"
 
 
 def test_every_module_says_what_it_is_for():

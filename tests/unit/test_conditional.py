@@ -1,8 +1,8 @@
-"""core/conditional.py: tables after vectors/http/conditionals.jsonl and RFC 9110, section 13."""
+"""core/http/conditional.py: tables after vectors/http/conditionals.jsonl and RFC 9110, section 13."""
 
 import pytest
 
-from objstore.core.conditional import Conditions, Verdict, entity_tags, parse_http_date, range_applies
+from objstore.core.http.conditional import Conditions, Verdict, entity_tags, parse_http_date, range_applies
 
 ETAG = "5d41402abc4b2a76b9719d911017c592"
 MODIFIED = 1_700_000_000

@@ -1,4 +1,4 @@
-"""runtime/fs.py on the real file system."""
+"""runtime/disk/fs.py on the real file system."""
 
 import fcntl
 import os
@@ -6,7 +6,7 @@ import os
 import pytest
 
 from objstore.core.errors import LockTimeout
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 
 
 @pytest.fixture

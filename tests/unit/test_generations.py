@@ -1,10 +1,10 @@
-"""runtime/generations.py: what one worker changes, all workers see."""
+"""runtime/shared_memory/generations.py: what one worker changes, all workers see."""
 
 import os
 
 import pytest
 
-from objstore.runtime.generations import Generations
+from objstore.runtime.shared_memory.generations import Generations
 
 
 def test_a_bump_changes_the_stamp_of_the_name():

@@ -1,8 +1,8 @@
-"""core/headers.py: names in their three spellings."""
+"""core/http/headers.py: names in their three spellings."""
 
 import pytest
 
-from objstore.core.headers import environ_key, header_name, lowered, title
+from objstore.core.http.headers import environ_key, header_name, lowered, title
 
 
 @pytest.mark.parametrize(

@@ -10,25 +10,25 @@ from contextlib import ExitStack
 
 import pytest
 
-from objstore.container.passes.reconcile import ContainerPolicies
-from objstore.container.passes.update import ContainerUpdater
-from objstore.http.client import ConnectionPool
-from objstore.object.passes.expire_together import TogetherExpirer
-from objstore.object.passes.update import ObjectUpdater
+from objstore.container.passes.reconcile.daemon import ContainerPolicies
+from objstore.container.passes.update.daemon import ContainerUpdater
+from objstore.http.client.api import ConnectionPool
+from objstore.object.passes.expire.batch import TogetherExpirer
+from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.container_rows import ContainerRows
-from objstore.peers.db_replicas import DatabasePeers, Place
-from objstore.peers.deletions import NO_ANSWER, DirectClient
+from objstore.peers.database_replication import DatabasePeers, Place
+from objstore.peers.direct_client import NO_ANSWER, DirectClient
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
+from objstore.peers.object_replication import ReplicateCalls
 from objstore.peers.queue_rows import QueueRows, Removal
-from objstore.peers.replicate import ReplicateCalls
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.storage import pending
-from objstore.storage.layout import DeviceLayout
-from objstore.storage.pending import DeferredUpdate, decode
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.outbox import pending
+from objstore.storage.files.outbox.pending import DeferredUpdate, decode
 from objstore.wire.expiry_queue import task_of
 from tests.support import databases
 from tests.support.backends import POLICIES, SECRETS

@@ -1,8 +1,8 @@
-"""core/ranges.py: tables after vectors/http/ranges.jsonl and RFC 9110, section 14."""
+"""core/http/ranges.py: tables after vectors/http/ranges.jsonl and RFC 9110, section 14."""
 
 import pytest
 
-from objstore.core.ranges import RangeSpec, Span, multipart, parse, resolve, unsatisfied
+from objstore.core.http.ranges import RangeSpec, Span, multipart, parse, resolve, unsatisfied
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,12 @@
-"""http/subrequest.py and http/capabilities.py."""
+"""http/wsgi/subrequest.py and http/wsgi/capabilities.py."""
 
 import pytest
 
 from objstore.core.errors import BodyTooLarge
-from objstore.http import environ as keys
-from objstore.http.capabilities import Capabilities
-from objstore.http.response import Response, page
-from objstore.http.subrequest import IteratorInput, call, child_environ
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.capabilities import Capabilities
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import IteratorInput, call, child_environ
 from tests.support.pipeline import RecordingApp, make_environ
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from objstore.account.handlers.read import missing
 from objstore.account.service import AccountService, metadata_of
 from objstore.core.errors import NotFound
-from objstore.dbserver.node import later_headers
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.dbserver.server import later_headers
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.wire import account_info
 
 

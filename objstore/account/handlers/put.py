@@ -5,12 +5,12 @@ from __future__ import annotations
 from objstore.account.service import AccountService, metadata_of
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.db.account import AccountBroker
+from objstore.db.account.broker import AccountBroker
 from objstore.db.merge import ContainerRow, is_gone
-from objstore.dbserver.node import later_headers
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.dbserver.server import later_headers
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.wire import account_info, account_update
 
 

@@ -7,17 +7,18 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore.account.service import AccountService
-from objstore.core import listing, metadata_headers
+from objstore.core import listing
 from objstore.core.errors import NotFound
+from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.account import AccountInfo, AccountState
+from objstore.db.account.broker import AccountInfo, AccountState
 from objstore.db.walk import Row
-from objstore.dbserver.node import digest_headers
-from objstore.http.listing import media_type_of, selection_of
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.listing import media_type_of, selection_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.wire import account_info
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from objstore.account.service import AccountService
-from objstore.http.request import Request
-from objstore.http.response import Response
-from objstore.replication import db_rpc
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.replication.databases import receiver
 
 
 def replicate(service: AccountService, request: Request) -> Response:
     node = service.node
-    return db_rpc.replicate(
+    return receiver.replicate(
         node.databases, node.devices, node.clock, request, node.secrets, node.settings.fallocate_reserve
     )

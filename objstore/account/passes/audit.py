@@ -1,13 +1,13 @@
-"""The account-auditor, which runs the shared audit pass (daemon/db_audit.py) over account databases."""
+"""The account-auditor, which runs the shared audit pass (daemon/database_auditor.py) over account databases."""
 
 from __future__ import annotations
 
 import logging
 
 from objstore.config.settings import reads
-from objstore.daemon.db_audit import AccountAuditorSettings, DatabaseAuditor
-from objstore.daemon.surroundings import Surroundings
-from objstore.db.account import KIND
+from objstore.daemon.context import Surroundings
+from objstore.daemon.database_auditor import AccountAuditorSettings, DatabaseAuditor
+from objstore.db.account.broker import KIND
 from objstore.db.database import Databases
 
 

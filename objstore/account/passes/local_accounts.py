@@ -9,11 +9,11 @@ from typing import TypeVar
 from objstore.core.errors import DeviceUnavailable
 from objstore.daemon.pass_ import Job, Scope
 from objstore.db import on_disk
+from objstore.db.account.reaper_queries import Unreadable
 from objstore.db.location import ACCOUNTS, Location
-from objstore.db.marked_deleted import Unreadable
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 
 J = TypeVar("J", bound=Job)
 JobsIn = Callable[[Location, str, int, int], Iterator[J]]

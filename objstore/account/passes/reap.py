@@ -18,20 +18,20 @@ from objstore.account.passes.reap_plan import is_ours, shared_out
 from objstore.account.passes.reap_settings import AccountReaperSettings
 from objstore.config.settings import reads
 from objstore.core.hashing import HashSecrets
-from objstore.core.headers import title
+from objstore.core.http.headers import title
 from objstore.core.policy import Policies
+from objstore.daemon.context import Surroundings
 from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
-from objstore.daemon.surroundings import Surroundings
+from objstore.db.account.reaper_queries import containers_of, deleted_account
 from objstore.db.location import Location
-from objstore.db.marked_deleted import containers_of, deleted_account
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.deletions import DirectClient, Page
+from objstore.peers.direct_client import DirectClient, Page
 from objstore.ring.model import Node, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.runtime.devices import Devices
-from objstore.runtime.netinfo import local_addresses
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.net.interfaces import local_addresses
 from objstore.wire.account_update import OVERRIDE_DELETED
 from objstore.wire.request import of_policy
 from objstore.wire.update_targets import ACCOUNT, CONTAINER, encode, targets_of

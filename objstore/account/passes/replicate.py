@@ -1,4 +1,5 @@
-"""The account-replicator. Accounts add almost nothing to the shared replicator (replication/db_replicator.py)."""
+"""The account-replicator. Accounts add almost nothing to the shared replicator
+(replication/databases/replicator.py)."""
 
 from __future__ import annotations
 
@@ -6,14 +7,14 @@ import sqlite3
 from collections.abc import Sequence
 
 from objstore.config.settings import reads
-from objstore.daemon.surroundings import Surroundings
-from objstore.db.account import KIND
+from objstore.daemon.context import Surroundings
+from objstore.db.account.broker import KIND
 from objstore.db.database import Database
 from objstore.db.location import Location
-from objstore.db.outbound import LocalState
-from objstore.replication.db_factory import make_replicator
-from objstore.replication.db_replicator import DatabaseReplicator
-from objstore.replication.db_settings import AccountReplicatorSettings
+from objstore.db.replication.outbound import LocalState
+from objstore.replication.databases.factory import make_replicator
+from objstore.replication.databases.replicator import DatabaseReplicator
+from objstore.replication.databases.settings import AccountReplicatorSettings
 
 
 class Accounts:

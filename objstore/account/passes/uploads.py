@@ -37,17 +37,17 @@ from objstore.core.uploads import (
     parts_prefix,
     upload_name,
 )
+from objstore.daemon.context import Surroundings
 from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
-from objstore.daemon.surroundings import Surroundings
+from objstore.db.account.reaper_queries import containers_of, live_account
 from objstore.db.location import Location
-from objstore.db.marked_deleted import containers_of, live_account
-from objstore.http.internal import InternalClient, ListingFailed, rows_of
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
-from objstore.runtime.devices import Devices
-from objstore.runtime.netinfo import local_addresses
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.net.interfaces import local_addresses
 
 TURN_S = 6 * 3600
 """How long one of an account's primaries is responsible for a bucket. The duty rotates in case that primary is down."""

@@ -11,11 +11,11 @@ from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container import ContainerBroker, PutResult
-from objstore.dbserver.node import later_headers
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.db.container.broker import ContainerBroker, PutResult
+from objstore.dbserver.server import later_headers
 from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.wire.container_change import CLOSED, POLICY_DEFAULT, is_final, keeps_timestamp
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import listed

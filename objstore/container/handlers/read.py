@@ -8,16 +8,17 @@ from typing import Any
 
 from objstore.container.handlers.shards import remaining_rows, shard_ranges
 from objstore.container.service import ContainerService
-from objstore.core import listing, metadata_headers
+from objstore.core import listing
 from objstore.core.errors import Corrupt, NotFound
+from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
-from objstore.db.container import SHARDED, SHARDING, UNSHARDED, ContainerInfo, ContainerState
-from objstore.dbserver.node import digest_headers
-from objstore.http.listing import media_type_of, selection_of
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerInfo, ContainerState
+from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.listing import media_type_of, selection_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.wire import shard_range
 from objstore.wire.container_info import (
     HAS_SHARDS,

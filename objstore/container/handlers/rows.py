@@ -15,13 +15,13 @@ from objstore.container.service import ContainerService
 from objstore.core.errors import BadRequest, BodyTooLarge, NotFound
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.db.container import ContainerBroker
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
-from objstore.db.wire_rows import object_row_of
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus
-from objstore.runtime.turns import each_of, json_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.runtime.concurrency.time_slice import each_of, json_of
 from objstore.wire import container_update
 from objstore.wire.container_update import Redirect
 

@@ -9,11 +9,11 @@ from objstore.container.service import ContainerService
 from objstore.core.listing import Selection
 from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
-from objstore.db import shards
-from objstore.db.container import ContainerBroker, ContainerState
-from objstore.http.request import Request
-from objstore.http.response import JSON, Response, plain
+from objstore.db.container import shards
+from objstore.db.container.broker import ContainerBroker, ContainerState
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response, plain
 from objstore.wire import shard_range
 from objstore.wire.container_info import RECORD_POLICY, RECORD_TYPE
 from objstore.wire.request import POLICY_INDEX

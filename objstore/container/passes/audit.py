@@ -1,13 +1,13 @@
-"""The container-auditor, which runs the shared audit pass (daemon/db_audit.py) over container databases."""
+"""The container-auditor, which runs the shared audit pass (daemon/database_auditor.py) over container databases."""
 
 from __future__ import annotations
 
 import logging
 
 from objstore.config.settings import reads
-from objstore.daemon.db_audit import ContainerAuditorSettings, DatabaseAuditor
-from objstore.daemon.surroundings import Surroundings
-from objstore.db.container import KIND
+from objstore.daemon.context import Surroundings
+from objstore.daemon.database_auditor import ContainerAuditorSettings, DatabaseAuditor
+from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
 
 

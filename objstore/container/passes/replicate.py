@@ -1,4 +1,5 @@
-"""The container-replicator: the work that containers add to the shared replicator (replication/db_replicator.py).
+"""The container-replicator: the work that containers add to the shared replicator
+(replication/databases/replicator.py).
 
 Before a container is replicated, its misplaced rows are added to the reconciler's queue. They go into a queue database
 on the same drive, which is then replicated to its primaries like any other database. Rows are recorded as queued only
@@ -17,18 +18,18 @@ from objstore.config.settings import reads
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import InvalidTimestamp
 from objstore.core.hashing import HashSecrets
-from objstore.daemon.surroundings import Surroundings
-from objstore.db import misplaced, shards
-from objstore.db.container import KIND, ContainerBroker, read_info
+from objstore.daemon.context import Surroundings
+from objstore.db.container import misplaced, shards
+from objstore.db.container.broker import KIND, ContainerBroker, read_info
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
-from objstore.db.outbound import LocalState
+from objstore.db.replication.outbound import LocalState
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.replication.db_factory import make_replicator
-from objstore.replication.db_replicator import DatabaseReplicator
-from objstore.replication.db_settings import ContainerReplicatorSettings
+from objstore.replication.databases.factory import make_replicator
+from objstore.replication.databases.replicator import DatabaseReplicator
+from objstore.replication.databases.settings import ContainerReplicatorSettings
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 

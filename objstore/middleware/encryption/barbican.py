@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from objstore.http.outgoing import Outgoing, ServiceError
+from objstore.http.client.external import Outgoing, ServiceError
 from objstore.http.status import HTTPStatus
+from objstore.middleware.auth.keystone.service import api_url
+from objstore.middleware.auth.keystone.tokens import Credentials
 from objstore.middleware.encryption.kmip import NoKey
-from objstore.middleware.keystone.service import api_url
-from objstore.middleware.keystone.tokens import Credentials
 
 _RESPONSE_BYTES = 1 << 20
 _SECRET_BYTES = 1 << 14

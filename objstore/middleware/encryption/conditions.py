@@ -11,10 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from objstore.core.conditional import entity_tags, parse_http_date
 from objstore.core.errors import BadRequest
-from objstore.core.headers import environ_key
-from objstore.http.environ import Environ
+from objstore.core.http.conditional import entity_tags, parse_http_date
+from objstore.core.http.headers import environ_key
+from objstore.http.wsgi.environ import Environ
 from objstore.middleware.encryption.encrypt import etag_mac
 from objstore.middleware.encryption.headers import ETAG_MAC
 from objstore.wire.object_read import ETAG_IS_AT

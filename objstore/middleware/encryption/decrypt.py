@@ -11,10 +11,10 @@ import re
 from collections.abc import Iterable
 from contextlib import suppress
 
-from objstore.core.headers import lowered
+from objstore.core.http.headers import lowered
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import SubResponse
+from objstore.http.wsgi.subrequest import SubResponse
 from objstore.middleware.encryption.body import DecryptingBody, Transform
 from objstore.middleware.encryption.crypto import KeyStream, crypt
 from objstore.middleware.encryption.crypto_meta import CryptoMeta, Sealed, Undecipherable, split

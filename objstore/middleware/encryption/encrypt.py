@@ -19,8 +19,8 @@ from collections.abc import Mapping
 from objstore.core.constraints import check_metadata
 from objstore.core.limits import Limits
 from objstore.core.row_etag import completed
-from objstore.http.environ import FINISH, META_VALUE_LENGTH, UPLOAD_FOOTERS, Environ, UploadFooters
-from objstore.http.request import Request
+from objstore.http.wsgi.environ import FINISH, META_VALUE_LENGTH, UPLOAD_FOOTERS, Environ, UploadFooters
+from objstore.http.wsgi.request import Request
 from objstore.middleware.encryption.body import EncryptingBody
 from objstore.middleware.encryption.crypto import KeyStream, crypt, mac, new_iv, new_key
 from objstore.middleware.encryption.crypto_meta import CryptoMeta, Sealed, WrappedKey

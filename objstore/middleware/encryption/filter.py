@@ -19,11 +19,11 @@ from objstore.config.settings import Settings, boolean, reads, setting
 from objstore.core.errors import BadRequest
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath
-from objstore.http import capabilities
-from objstore.http.environ import KEYRING, Environ, StartResponse, WSGIApp, client_path_of
-from objstore.http.response import Response, page
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import SubResponse, call
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi.environ import KEYRING, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.encryption.body import EncryptingBody
 from objstore.middleware.encryption.conditions import is_conditional, range_tag, with_macs, without_range
 from objstore.middleware.encryption.crypto_meta import Undecipherable

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from objstore.core.headers import BODY_CHECKSUM, environ_key, title
+from objstore.core.http.headers import BODY_CHECKSUM, environ_key, title
 from objstore.wire.container_update import ROW_ETAG
 
 BODY_META = "X-Object-Sysmeta-Crypto-Body-Meta"

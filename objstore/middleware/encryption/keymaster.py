@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from objstore.config.settings import reads, setting, text
-from objstore.http.environ import KEYRING, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.environ import KEYRING, Environ, StartResponse, WSGIApp
 from objstore.middleware.encryption.keyring import Keyring
 from objstore.middleware.encryption.root_secrets import (
     RootSecretSettings,

@@ -11,10 +11,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from objstore.core.errors import DomainError
-from objstore.http.client import PeerError
-from objstore.http.dial import Route
-from objstore.http.outgoing import Trust
-from objstore.http.stream import PeerStream
+from objstore.http.client.api import PeerError
+from objstore.http.client.dial import Route
+from objstore.http.client.external import Trust
+from objstore.http.transport.stream import PeerStream
 from objstore.middleware.encryption.ttlv import (
     HEAD_BYTES,
     Item,

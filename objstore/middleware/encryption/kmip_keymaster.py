@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, reads, setting, text
-from objstore.http.environ import WSGIApp
-from objstore.http.outgoing import Trust
+from objstore.http.client.external import Trust
+from objstore.http.wsgi.environ import WSGIApp
 from objstore.middleware.encryption.external_secrets import ExternalSecretSettings, fetched_keyring
 from objstore.middleware.encryption.keymaster import Keymaster
 from objstore.middleware.encryption.kmip import KmipServer

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import choice, decimal, reads, setting, text, unused
-from objstore.http.environ import WSGIApp
-from objstore.http.outgoing import Outgoing, Trust
+from objstore.http.client.external import Outgoing, Trust
+from objstore.http.wsgi.environ import WSGIApp
+from objstore.middleware.auth.keystone.user_settings import KeystoneUserSettings
 from objstore.middleware.encryption.barbican import Barbican
 from objstore.middleware.encryption.external_secrets import ExternalSecretSettings, fetched_keyring
 from objstore.middleware.encryption.keymaster import Keymaster
 from objstore.middleware.encryption.root_secrets import keymaster_settings
-from objstore.middleware.keystone.user_settings import KeystoneUserSettings
 
 SECTION = "kms_keymaster"
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from urllib.parse import unquote_to_bytes
 
-from objstore.core.headers import environ_key
-from objstore.http.environ import RAW_TARGET, Environ
-from objstore.http.request import Request
-from objstore.http.response import JSON, Response
+from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
-from objstore.http.subrequest import BytesInput
-from objstore.runtime.several import several
-from objstore.runtime.turns import Turns
+from objstore.http.wsgi.environ import RAW_TARGET, Environ
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response
+from objstore.http.wsgi.subrequest import BytesInput
+from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.time_slice import Turns
 from objstore.wire.batch import QUESTION_BYTES, Answered, Item, answer, parse_question
 
 _NOT_SHARED = ("CONTENT_LENGTH", "CONTENT_TYPE", "HTTP_TRANSFER_ENCODING", "HTTP_EXPECT")

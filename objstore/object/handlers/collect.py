@@ -15,13 +15,13 @@ from functools import partial
 from objstore.core.errors import DomainError
 from objstore.core.names import backend_path, wsgi_of
 from objstore.http.body import Sink
-from objstore.http.request import Request
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.object.body import Quarantine, send_checked, verified_bytes
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.read import body_checker, set_aside
-from objstore.runtime.turns import Turns
+from objstore.object.response_body import Quarantine, send_checked, verified_bytes
+from objstore.runtime.concurrency.time_slice import Turns
 from objstore.storage.engine import CRC_HEADER, StoredObject
 from objstore.wire.collect import (
     HELD_BYTES,

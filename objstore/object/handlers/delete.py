@@ -7,22 +7,29 @@ doc/formats/servers.md. Source: tests/vectors/wire.
 from __future__ import annotations
 
 from objstore.core.errors import Conflict
-from objstore.core.headers import LATER
+from objstore.core.http.headers import LATER
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.http.errors import refused
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import refused
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.expiries import Expiries
-from objstore.object.update import NO_MORE_HEADERS, MoreHeaders, Replicas, Report, cause_of, container_replicas
+from objstore.object.handlers.expiry import Expiries
+from objstore.object.updates.container_updates import (
+    NO_MORE_HEADERS,
+    MoreHeaders,
+    Replicas,
+    Report,
+    cause_of,
+    container_replicas,
+)
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
-from objstore.storage.layout import ObjectAddress
+from objstore.storage.files.layout import ObjectAddress
+from objstore.wire.consistency.promise import Order
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.object_change import TYPE, if_delete_at, next_part_power
 from objstore.wire.object_read import CHANGED
-from objstore.wire.promise import Order
 
 
 class DeleteHandler:
@@ -39,7 +46,7 @@ class DeleteHandler:
         if refusal is not None:
             if isinstance(stored, Absent) and stored.timestamp == timestamp:
                 # This is a repeat of the same DELETE, for container servers that the first did not name
-                # (proxy/takeover.py).
+                # (proxy/write/target_takeover.py).
                 refusal.headers |= self._report(
                     request, path, address, timestamp, container_replicas(request, path), is_again=True
                 )

@@ -10,21 +10,28 @@ from __future__ import annotations
 from objstore.core.errors import BadRequest, Conflict, InvalidTimestamp
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.http.errors import refused
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import refused
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.expiries import Expiries, parse_delete_at
+from objstore.object.handlers.expiry import Expiries, parse_delete_at
 from objstore.object.handlers.promise import when_unpromised
-from objstore.object.update import NO_MORE_HEADERS, MoreHeaders, Replicas, Report, cause_of, container_replicas
+from objstore.object.updates.container_updates import (
+    NO_MORE_HEADERS,
+    MoreHeaders,
+    Replicas,
+    Report,
+    cause_of,
+    container_replicas,
+)
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.merge import MANIFEST, MANIFEST_AT
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
+from objstore.wire.consistency.promise import Order
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import TYPE, is_replicated, next_part_power
 from objstore.wire.object_read import WRITTEN, absence, opens_expired
-from objstore.wire.promise import Order
 
 _SYSMETA = "x-object-sysmeta-"
 _S3_PREFIX = "x-object-transient-sysmeta-s3-"
@@ -151,8 +158,8 @@ def _preserved_headers(request: Request, stored: StoredObject) -> dict[str, str]
 
 
 def _manifest(request: Request, stored: StoredObject, timestamp: Timestamp) -> dict[str, str]:
-    """Returns the headers that let storage/merge.py find the X-Object-Manifest in effect. A replicated POST is stored
-    unchanged."""
+    """Returns the headers that let storage/metadata_merge.py find the X-Object-Manifest in effect. A replicated POST is
+    stored unchanged."""
     if is_replicated(request.header):
         return {}
     if request.header(MANIFEST) is not None:

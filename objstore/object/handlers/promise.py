@@ -1,4 +1,4 @@
-"""The PROMISE handler, which keeps earlier writes from overtaking a conditional write (wire/promise.py)."""
+"""The PROMISE handler, which keeps earlier writes from overtaking a conditional write (wire/consistency/promise.py)."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from objstore.core.errors import Promised
-from objstore.http.request import Request
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.object.consistency.aborted_writes import Withdrawals
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.times import how_new
-from objstore.object.withdrawals import Withdrawals
 from objstore.runtime import green
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.promises import HELD_S
-from objstore.wire.promise import Order, Unkept, is_withdrawn, seen_in, unkept_headers
-from objstore.wire.times import PRIMARIES, TO, devices_in
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.promises import HELD_S
+from objstore.wire.consistency.promise import Order, Unkept, is_withdrawn, seen_in, unkept_headers
+from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
 
 T = TypeVar("T")
 _POLL_S = 0.05

@@ -16,23 +16,24 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from objstore.core.conditional import entity_tags
 from objstore.core.errors import BadRequest, Conflict
-from objstore.core.headers import LATER
+from objstore.core.http.conditional import entity_tags
+from objstore.core.http.headers import LATER
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.http.errors import refused
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import refused
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.expiries import Expiries, parse_delete_at
+from objstore.object.handlers.expiry import Expiries, parse_delete_at
 from objstore.object.handlers.promise import when_unpromised
-from objstore.object.intake import Intake
-from objstore.object.update import MoreHeaders, Replicas, Report, cause_of, container_replicas
+from objstore.object.updates.container_updates import MoreHeaders, Replicas, Report, cause_of, container_replicas
+from objstore.object.upload import Intake
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
-from objstore.storage.layout import ObjectAddress
+from objstore.storage.files.layout import ObjectAddress
+from objstore.wire.consistency.promise import Order
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
@@ -44,7 +45,6 @@ from objstore.wire.object_put import (
     framing_of,
     object_length,
 )
-from objstore.wire.promise import Order
 
 _CRC_FOOTER, _DATE_FOOTER = CRC_FOOTER.lower(), DATE_FOOTER.lower()
 _STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-sysmeta-")
@@ -172,7 +172,8 @@ class PutHandler:
     def _report_again(self, request: Request, upload: _Upload, stored: StoredObject) -> MoreHeaders:
         """Resends the rows of an object that this same PUT has already stored.
 
-        They go to servers that the first request did not name, or did not reach before it failed (proxy/takeover.py).
+        They go to servers that the first request did not name, or did not reach before it failed
+        (proxy/write/target_takeover.py).
         """
         upload = upload._replace(delete_at_s=stored.delete_at_s)
         replicas = container_replicas(request, upload.path)

@@ -9,13 +9,14 @@ import os
 import random
 from functools import partial
 
-from objstore.core import ranges
-from objstore.core.conditional import Conditions, Verdict, range_applies
-from objstore.core.ranges import Span
-from objstore.http.request import Request
-from objstore.http.response import Response, plain
+from objstore.core.http import ranges
+from objstore.core.http.conditional import Conditions, Verdict, range_applies
+from objstore.core.http.ranges import Span
 from objstore.http.status import HTTPStatus
-from objstore.object.body import (
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.object.context import ObjectContext
+from objstore.object.response_body import (
     SMALL_BYTES,
     TINY_BYTES,
     BodyChecker,
@@ -26,10 +27,9 @@ from objstore.object.body import (
     check_whole,
     verified_bytes,
 )
-from objstore.object.context import ObjectContext
-from objstore.peers.local_objects import object_headers
+from objstore.peers.local.objects import object_headers
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
-from objstore.storage.layout import ObjectAddress
+from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.object_read import absence, compared_etag, is_sent_whole, opens_expired
 
 

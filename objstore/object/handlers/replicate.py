@@ -1,7 +1,7 @@
 """The REPLICATE handler of the object server.
 
-It serves suffix hashes (wire/replicate_objects.py), change tokens (wire/stamps.py), partition summaries
-(wire/summaries.py) and backfill (wire/catch_up.py).
+It serves suffix hashes (wire/replication/replicate_objects.py), change tokens (wire/replication/change_tokens.py),
+partition summaries (wire/replication/summaries.py) and backfill (wire/consistency/backfill.py).
 """
 
 from __future__ import annotations
@@ -9,16 +9,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from objstore.http.dispatch import Handler
-from objstore.http.request import Request
-from objstore.http.response import HTML, Response
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.dispatch import Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response
 from objstore.object.context import ObjectContext
-from objstore.object.survey import summarise
-from objstore.replication import agreements
-from objstore.runtime.stalls import unless_stalled
-from objstore.storage.partitions import PartitionPlaces, is_partition
-from objstore.wire import catch_up, replicate_objects, stamps, summaries
+from objstore.replication import in_sync_cache
+from objstore.replication.objects.digest_exchange import summarise
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.storage.files.partitions import PartitionPlaces, is_partition
+from objstore.wire.consistency import backfill
+from objstore.wire.replication import change_tokens, replicate_objects, summaries
 
 
 class ReplicateHandler:
@@ -29,22 +30,22 @@ class ReplicateHandler:
         self._backfill = bring
 
     def __call__(self, request: Request) -> Response:
-        if catch_up.is_question(request.header):
+        if backfill.is_question(request.header):
             return self._backfill(request)
         path = request.backend_path(2, 3)
         policy_index = self._context.policy_index(request)
         engine, threads = self._context.engine, self._context.threads
-        if stamps.is_question(request.header):
-            return agreements.answer(request, partial(self._stamps, path.device, policy_index))
+        if change_tokens.is_question(request.header):
+            return in_sync_cache.answer(request, partial(self._stamps, path.device, policy_index))
         if summaries.is_question(request.header):
             return self._summaries(request, path.device, policy_index)
         headers = {"content-type": HTML}
         value: dict[str, str] | None
         if path.account is None:
-            if stamps.is_wanted(request.header) and is_partition(path.partition):
+            if change_tokens.is_wanted(request.header) and is_partition(path.partition):
                 # Read the token first, so that the next token check reveals any change made during this request.
                 (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
-                headers[stamps.STAMP] = stamp.hex()
+                headers[change_tokens.STAMP] = stamp.hex()
             value = threads.read(
                 path.device, partial(engine.hashes, relist=True), path.device, policy_index, path.partition
             )

@@ -20,19 +20,19 @@ from objstore.core.errors import (
     Promised,
 )
 from objstore.http.body import RequestBody
-from objstore.http.request import Request
-from objstore.http.response import HTML, Response, plain
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.subrequests import DetachableBody, LimitedBody, request_of
-from objstore.runtime.stalls import unless_stalled
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.partitions import PartitionPlaces, is_partition
-from objstore.storage.reader import DamagedObject
-from objstore.storage.replica import confirm, live_sets, sync_parents, times_of
-from objstore.storage.resolve import LiveSet
-from objstore.wire import ssync
-from objstore.wire.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, Wanted, read_line
+from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody, request_of
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.partitions import PartitionPlaces, is_partition
+from objstore.storage.files.reader import DamagedObject
+from objstore.storage.files.replica import confirm, live_sets, sync_parents, times_of
+from objstore.storage.files.resolve import LiveSet
+from objstore.wire.replication import ssync
+from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, Wanted, read_line
 
 OFFERS_PER_LOOK = 500
 """The number of hash directories that are listed in one call to a native thread."""

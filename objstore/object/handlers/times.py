@@ -1,4 +1,4 @@
-"""The handlers of quorum reads (wire/times.py), for both of which a client is waiting.
+"""The handlers of quorum reads (wire/consistency/times.py), for both of which a client is waiting.
 
 TIMES returns a replica's timestamps. SPREAD pushes the replica to other drives, for read repair.
 """
@@ -11,21 +11,21 @@ from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
 from objstore.core.names import backend_path
-from objstore.http.errors import status_of
-from objstore.http.lines import LineAnswers
-from objstore.http.request import Request
-from objstore.http.response import Response
+from objstore.http.protocol.lines import LineAnswers
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.object.consistency.aborted_writes import Withdrawals
 from objstore.object.context import ObjectContext
-from objstore.object.device_source import DeviceSource
-from objstore.object.withdrawals import Withdrawals
-from objstore.replication.in_band import InBandSender, Subject
-from objstore.runtime.stalls import unless_stalled
-from objstore.storage.layout import ObjectAddress
-from objstore.storage.partitions import PartitionPlaces
-from objstore.storage.replica import Replica, times_of
+from objstore.replication.objects.drive_source import DeviceSource
+from objstore.replication.objects.ssync_sender import InBandSender, Subject
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.replica import Replica, times_of
+from objstore.wire.consistency.times import PROTOCOL, TO, answer_line, devices_in
 from objstore.wire.object_read import CHANGED, WRITTEN
-from objstore.wire.times import PROTOCOL, TO, answer_line, devices_in
 
 
 class TimesHandler:

@@ -33,8 +33,8 @@ from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import direct_client
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
-from objstore.runtime.device_threads import DeviceThreads
-from objstore.storage.layout import DeviceLayout, ObjectAddress
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.wire.container_info import known_policy, lists_objects_of, may_be_sharded
 from objstore.wire.request import of_policy
 

@@ -29,7 +29,7 @@ from typing import Protocol
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
-from objstore.storage.layout import ObjectAddress
+from objstore.storage.files.layout import ObjectAddress
 
 GROUP = "objstore.object_audit_watcher"
 KEEP, DELETE, QUARANTINE = "keep", "delete", "quarantine"

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
 from objstore.core.listing import Selection
-from objstore.http.request import Request
 from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.listings import listing_headers
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.shards.listing import ShardedListing
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
-from objstore.proxy.targets import same_for_all
+from objstore.proxy.write.update_targets import same_for_all
 from objstore.wire import shard_range
 
 

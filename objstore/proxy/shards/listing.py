@@ -20,11 +20,11 @@ from typing import NamedTuple
 from objstore.core.listing import Selection
 from objstore.db.listing_row import item_of
 from objstore.db.merge import ObjectRow, merge_objects
-from objstore.http.listing import selection_of
-from objstore.http.request import Request
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
-from objstore.proxy.answers import failure
+from objstore.http.wsgi.listing import selection_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
 from objstore.proxy.shards.page import Item, Page, Span
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable

@@ -8,25 +8,25 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
+from objstore.consistency.in_sync_replicas import Voters
 from objstore.core.errors import BadRequest
 from objstore.core.listing import Selection
 from objstore.db.merge import ObjectRow
-from objstore.db.wire_rows import object_row_of
-from objstore.http.request import Request
-from objstore.http.response import Response
+from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest, Exchange
 from objstore.proxy.listings import LISTING_BYTES_AT_MOST, fetch, listing_headers
-from objstore.proxy.primary_calls import PrimaryCalls
+from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import Place, Services, uses_replication
 from objstore.proxy.shards.page import Item
-from objstore.proxy.targets import Headers
-from objstore.proxy.voters import Voters
+from objstore.proxy.write.update_targets import Headers
 from objstore.wire import shard_range
+from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_info import RECORD_TYPE, is_sharded, lists_objects_of
 from objstore.wire.request import RESERVED_TOO, of_policy
 from objstore.wire.shard_range import IN_USE, ShardRange
-from objstore.wire.times import WANTS_DIGEST
 
 _IN_USE = ",".join(state.name.lower() for state in sorted(IN_USE))
 

@@ -13,15 +13,15 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from objstore.core.headers import title
-from objstore.http.request import Request
+from objstore.core.http.headers import title
 from objstore.http.status import is_success
+from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.listings import fetch, listing_headers
 from objstore.proxy.services import Services
-from objstore.runtime.single_flight import GivenUp, SingleFlight
+from objstore.runtime.concurrency.single_flight import GivenUp, SingleFlight
 from objstore.wire import shard_range
-from objstore.wire.lease import LEASE_S
+from objstore.wire.consistency.lease import LEASE_S
 from objstore.wire.update_targets import shard_path
 
 _CONTAINERS_MAX = 256

@@ -6,11 +6,11 @@ An ACL that is set through the Swift API replaces one that was set here.
 
 from __future__ import annotations
 
-from objstore.core.bucket_access import ENFORCED, OBJECT_ACL, OLD_ACL, BucketAccess, object_grants
-from objstore.core.grants import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, lists_say_more
+from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL, OLD_ACL, BucketAccess, object_grants
+from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, lists_say_more
 from objstore.core.info import ContainerInfo
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
 from objstore.s3.access.requested import check_grantees, of_document, of_headers, shown
 from objstore.s3.access.settings import (
     access_of,
@@ -20,9 +20,9 @@ from objstore.s3.access.settings import (
     stored_acl,
 )
 from objstore.s3.call import Call
-from objstore.s3.documents import document
-from objstore.s3.errors import S3Error
 from objstore.s3.object_changes import change_object, head_object
+from objstore.s3.protocol.documents import document
+from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
 
 

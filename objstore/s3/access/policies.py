@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from objstore.core.bucket_access import BLOCK_PUBLIC_POLICY, POLICY
-from objstore.core.bucket_policy import POLICY_BYTES_MAX, Policy, read_policy
+from objstore.authz.bucket_access import BLOCK_PUBLIC_POLICY, POLICY
+from objstore.authz.policy.document import POLICY_BYTES_MAX, Policy, read_policy
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
-from objstore.http.response import Response
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.settings import access_of, authorized_info, store_text
 from objstore.s3.call import Call
-from objstore.s3.documents import document
-from objstore.s3.errors import S3Error
+from objstore.s3.protocol.documents import document
+from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
 
 

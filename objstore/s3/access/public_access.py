@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from objstore.core.bucket_access import BLOCK, BLOCKS, ENFORCED, NO_BLOCKS, OWNERSHIP, OWNERSHIPS
-from objstore.http.response import Response
+from objstore.authz.bucket_access import BLOCK, BLOCKS, ENFORCED, NO_BLOCKS, OWNERSHIP, OWNERSHIPS
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.settings import authorized_info, store
 from objstore.s3.call import Call
-from objstore.s3.documents import document, parsed, text_in
-from objstore.s3.errors import S3Error
+from objstore.s3.protocol.documents import document, parsed, text_in
+from objstore.s3.protocol.errors import S3Error
 
 _XML = "application/xml"
 

@@ -6,14 +6,14 @@ import re
 from collections.abc import Collection, Iterator
 from xml.etree.ElementTree import Element
 
-from objstore.core.grants import GRANTS_MAX, GROUPS, PERMISSIONS, Grant, Grants
-from objstore.core.headers import environ_key
-from objstore.core.s3_actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
-from objstore.http.environ import INFO, InfoService
+from objstore.authz.policy.actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
+from objstore.authz.s3_acl import GRANTS_MAX, GROUPS, PERMISSIONS, Grant, Grants
+from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.s3.call import Call
-from objstore.s3.documents import Content, parsed, text_in
-from objstore.s3.errors import S3Error
+from objstore.s3.protocol.documents import Content, parsed, text_in
+from objstore.s3.protocol.errors import S3Error
 
 _URIS = {
     "AllUsers": "http://acs.amazonaws.com/groups/global/AllUsers",

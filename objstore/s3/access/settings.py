@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.core.bucket_access import ACL, BLOCK_PUBLIC_ACLS, BucketAccess, bucket_access
+from objstore.authz.bucket_access import ACL, BLOCK_PUBLIC_ACLS, BucketAccess, bucket_access
+from objstore.authz.s3_acl import Grants
 from objstore.core.errors import BadRequest
-from objstore.core.grants import Grants
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import cut
 from objstore.s3.call import Call
-from objstore.s3.errors import S3Error
+from objstore.s3.protocol.errors import S3Error
 
 _PREFIX = "x-container-sysmeta-"
 

@@ -168,5 +168,5 @@ NOT_RELAYED: Mapping[str, str] = {
     "expirer.head-open-expired": "waits until the object has expired, and needs allow_open_expired",
     "expirer.get-after": "an expirer has to come before; tests/cluster does that",
     "object.put-bad-etag": "a small body is refused before any backend hears of it",
-    "object.put-if-none-match": "the proxy looks before it writes (proxy/compare.py)",
+    "object.put-if-none-match": "the proxy looks before it writes (proxy/consistency/conditional_write.py)",
 }

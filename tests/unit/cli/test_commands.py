@@ -10,7 +10,7 @@ import pytest
 
 from objstore.cli.main import COMMANDS
 from objstore.cli.services import object_server
-from objstore.runtime.listen import listen
+from objstore.runtime.net.listen import listen
 from tests.support.cluster import objstore
 
 ROOT = Path(__file__).parents[3]

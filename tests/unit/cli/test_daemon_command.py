@@ -6,7 +6,7 @@ import pytest
 
 from objstore.cli.daemon import _merge_reports
 from objstore.daemon.pass_ import PassReport
-from objstore.runtime.supervisor import CannotStart
+from objstore.runtime.process.supervisor import CannotStart
 
 FIRST = asdict(PassReport(10.0, 2.0, 3, {"success": 2, "failures": 1}, False))
 SECOND = asdict(PassReport(11.0, 5.0, 4, {"success": 4}))

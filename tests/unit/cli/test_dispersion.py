@@ -5,9 +5,9 @@ from itertools import islice
 
 import pytest
 
-from objstore.cli import dispersion_populate, dispersion_report
-from objstore.cli.dispersion_names import is_container_sample, object_container, sample_names, wanted_count
-from objstore.cli.dispersion_report import Dispersion, as_json, lines
+from objstore.cli.dispersion import populate, report
+from objstore.cli.dispersion.names import is_container_sample, object_container, sample_names, wanted_count
+from objstore.cli.dispersion.report import Dispersion, as_json, lines
 from objstore.core.policy import Policies, Policy
 from tests.support.rings import make_ring
 
@@ -113,7 +113,7 @@ def run(main, *words):
     return code, out.getvalue(), err.getvalue()
 
 
-@pytest.mark.parametrize("main", [dispersion_populate.main, dispersion_report.main])
+@pytest.mark.parametrize("main", [populate.main, report.main])
 @pytest.mark.parametrize(
     "old, new, code, expected",
     [
@@ -132,5 +132,5 @@ def test_what_is_wrong_is_said_without_the_key(conf, main, old, new, code, expec
 
 
 def test_a_policy_that_there_is_not(conf):
-    code, _, error = run(dispersion_report.main, conf, "-P", "silver")
+    code, _, error = run(report.main, conf, "-P", "silver")
     assert (code, "has no policy named 'silver'" in error) == (78, True)

@@ -2,11 +2,11 @@
 
 import pytest
 
-from objstore.cluster.local_drives import look_of
-from objstore.cluster.members import read
+from objstore.cluster.rebalance.local_drives import look_of
+from objstore.cluster.state.members import read
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
 

@@ -7,21 +7,22 @@ import re
 
 import pytest
 
-from objstore.cli import form_signature, login
+from objstore.cli import login
 from objstore.cli.expiry import expiry
-from objstore.cli.progress_lines import ProgressLines
-from objstore.cli.remote import printable, size_shown
+from objstore.cli.objects.progress import ProgressLines
+from objstore.cli.objects.remote import printable, size_shown
 from objstore.cli.terminal import CommandError, Terminal
+from objstore.cli.tools import form_signature
 from objstore.client.login import Given, KeystoneV3, PasswordV1
-from objstore.client.work import Done, Job, Kind, Progress
+from objstore.client.transfer.workers import Done, Job, Kind, Progress
 from objstore.core.info import AccountInfo, ContainerInfo
-from objstore.http.environ import INFO
-from objstore.middleware.formpost import Formpost, FormpostSettings
+from objstore.http.wsgi.environ import INFO
+from objstore.middleware.signed.formpost import Formpost, FormpostSettings
 from tests.functional.everyday import Terminal as Screen
 from tests.support.cluster import objstore
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import send
-from tests.unit.middleware.test_formpost import Slow, Store, encoded
+from tests.unit.middleware.signed.test_formpost import Slow, Store, encoded
 
 KEYSTONE = {"OS_AUTH_URL": "http://id/v3", "OS_USERNAME": "u", "OS_PASSWORD": "p", "OS_PROJECT_NAME": "q"}
 TEMPAUTH = {"ST_AUTH": "http://h/auth", "ST_USER": "a:u", "ST_KEY": "k"}

@@ -4,10 +4,10 @@ import dataclasses
 
 import pytest
 
-from objstore.cli.assembly import build, completed
 from objstore.config.inifile import Entry, read_ini
 from objstore.config.report import pipeline
 from objstore.middleware.pipeline import MANDATORY, canonical
+from objstore.node.assembly import build, completed
 from tests.support.cluster import Cluster
 from tests.support.pipeline import send
 from tests.support.wsgi import MemoryBody

@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from objstore.cluster.settled import Settlement
-from objstore.ring.fileformat import load
+from objstore.cluster.health.convergence import Settlement
+from objstore.ring.formats.ring_file import load
 from tests.support.agents import Agents
 from tests.support.cluster import objstore, until
 

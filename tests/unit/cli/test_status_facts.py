@@ -8,16 +8,16 @@ import threading
 
 import pytest
 
-from objstore.cli.status import EXIT_CODES, shown, verdict_lines, watch
+from objstore.cli.cluster.status import EXIT_CODES, shown, verdict_lines, watch
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.disk_facts import disk_fact, pendings
-from objstore.cluster.status_facts import daemon_fact, gather
-from objstore.cluster.verdict import Reason, Verdict, reasons, verdict
+from objstore.cluster.health.drive_state import disk_fact, pendings
+from objstore.cluster.health.rules import Reason, Verdict, reasons, verdict
+from objstore.cluster.status.collect import daemon_fact, gather
+from objstore.consistency.sync_state import Ballot, Votes, withhold
 from objstore.daemon import recon
-from objstore.runtime.at_once import within
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.fs import Fs
-from objstore.runtime.votes import Ballot, Votes, withhold
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore
 
 NOW_S = 1_800_000_000.0
@@ -139,10 +139,11 @@ def test_a_configuration_that_is_wrong_is_a_reason_and_no_end(directory):
 def test_looking_loads_no_code_of_servers_and_no_hub(directory):
     """What made status slow: every module that the files name, and what nodes of several machines say to each other."""
     code = (
-        "import pathlib, sys; from objstore.cli import status; from objstore.cluster.directory import ClusterDirectory;"
+        "import pathlib, sys; from objstore.cli.cluster import status;"
+        "from objstore.cluster.directory import ClusterDirectory;"
         "found = status.status_json(ClusterDirectory(pathlib.Path(sys.argv[1])), {'processes': []});"
         "assert found['consistency'], found;"
-        "heavy = ('eventlet', 'objstore.object', 'objstore.proxy', 'objstore.cluster.agent');"
+        "heavy = ('eventlet', 'objstore.object', 'objstore.proxy', 'objstore.cluster.agent.service');"
         "print(*{name for name in sys.modules if name.startswith(heavy)})"
     )
     found = subprocess.run([sys.executable, "-c", code, directory.root], capture_output=True, text=True, check=True)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from objstore.admin.user_file import NewUser, UserFile
-from objstore.cluster.calls import Refusing, UserLine
-from objstore.runtime.fs import Fs
+from objstore.admin.users.user_file import NewUser, UserFile
+from objstore.cluster.agent.rpc import Refusing, UserLine
+from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
 

@@ -1,4 +1,5 @@
-"""Files on both ends: client/tree.py (where uploads come from), landing.py and stretch.py (where downloads go)."""
+"""Files on both ends: client/transfer/local_tree.py (where uploads come from), landing.py and stretch.py (where
+downloads go)."""
 
 import hashlib
 import os
@@ -8,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.client.errors import ClientError
-from objstore.client.landing import Landing
-from objstore.client.large import Piece
-from objstore.client.stretch import AT_ONCE_MAX, Damaged, Stretch, grouped
-from objstore.client.tree import LeftOut, LocalFile, walk
+from objstore.client.transfer.download_directory import Landing
+from objstore.client.transfer.download_range import AT_ONCE_MAX, Damaged, Stretch, grouped
+from objstore.client.transfer.local_tree import LeftOut, LocalFile, walk
+from objstore.client.transfer.segments import Piece
 
 
 def never():

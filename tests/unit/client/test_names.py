@@ -1,4 +1,4 @@
-"""Places, names of objects and paths of files: client/place.py, file_names.py, joined.py, large.py. Pure."""
+"""Places, names of objects and paths of files: client/location.py, file_names.py, joined.py, large.py. Pure."""
 
 import hashlib
 import json
@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.client.errors import ClientError
-from objstore.client.file_names import NoFileName, name_of, parts_of
-from objstore.client.joined import joined
-from objstore.client.large import Piece, cut, manifest_etag, read_manifest, segments_prefix
-from objstore.client.place import Place, is_remote, parse, segments_container
+from objstore.client.location import Place, is_remote, parse, segments_container
+from objstore.client.transfer.file_names import NoFileName, name_of, parts_of
+from objstore.client.transfer.merge_join import joined
+from objstore.client.transfer.segments import Piece, cut, manifest_etag, read_manifest, segments_prefix
 
 names = st.text(st.characters(codec="utf-8", exclude_characters="\0"), min_size=1, max_size=20)
 wild = st.text(st.characters(codec="utf-8"), max_size=60)

@@ -1,20 +1,21 @@
-"""Uploads and downloads against a cluster that changes, breaks off or lies; and several at once (client/work.py)."""
+"""Uploads and downloads against a cluster that changes, breaks off or lies; and several at once
+(client/transfer/workers.py)."""
 
 import hashlib
 import threading
 
 import pytest
 
-from objstore.client.content import FileRegion
-from objstore.client.copying import Copying, CopyOptions
-from objstore.client.download import Downloader
 from objstore.client.errors import ClientError, Stopped
-from objstore.client.landing import Landing
-from objstore.client.place import Place
-from objstore.client.server_copy import ServerCopier
-from objstore.client.tree import file_at
-from objstore.client.upload import Uploader, UploadOptions
-from objstore.client.work import Done, Job, Kind, Progress, Workers
+from objstore.client.location import Place
+from objstore.client.transfer.download import Downloader
+from objstore.client.transfer.download_directory import Landing
+from objstore.client.transfer.file_content import FileRegion
+from objstore.client.transfer.local_tree import file_at
+from objstore.client.transfer.planner import Copying, CopyOptions
+from objstore.client.transfer.server_copy import ServerCopier
+from objstore.client.transfer.upload import Uploader, UploadOptions
+from objstore.client.transfer.workers import Done, Job, Kind, Progress, Workers
 from tests.support.scripted_swift import Answer
 
 BODY = bytes(range(256)) * 40

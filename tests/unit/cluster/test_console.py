@@ -2,12 +2,13 @@
 
 import pytest
 
-from objstore.cluster import console_file, console_origins, drives, first_node
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.init import InitPlan, initialise
-from objstore.cluster.servers import read_servers
+from objstore.cluster.local import console_origins
+from objstore.cluster.local.servers import read_servers
+from objstore.cluster.setup import console_file, drives, first_node
+from objstore.cluster.setup.init import InitPlan, initialise
 from objstore.config.inifile import read_ini
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from tests.support.ports import PortBlock
 
 ORIGIN = "http://127.0.0.1:8090"

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.cluster.changes import Continue, DrainNode, RemoveNode
-from objstore.cluster.holder import Holder
-from objstore.ring.fileformat import load
+from objstore.cluster.rebalance.changes import Continue, DrainNode, RemoveNode
+from objstore.cluster.rebalance.coordinator import Holder
+from objstore.ring.formats.ring_file import load
 from tests.support.clock import SimClock
 from tests.support.ring_holder import make_etc, node
 

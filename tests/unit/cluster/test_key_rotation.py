@@ -5,17 +5,17 @@ import shutil
 
 import pytest
 
-from objstore.cluster import joining
-from objstore.cluster.admission import Admission
-from objstore.cluster.channel import exchange
-from objstore.cluster.cluster_key import KeyRing, Phase, key_body
+from objstore.cluster.agent import join
+from objstore.cluster.agent.admission import Admission
+from objstore.cluster.agent.join import JoinError
+from objstore.cluster.agent.join_draft import DRAFT, resumed
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.drives import DriveError
-from objstore.cluster.holder_messages import HolderRefused
-from objstore.cluster.join_draft import DRAFT, resumed
-from objstore.cluster.joining import JoinError
-from objstore.cluster.signature import signed
-from objstore.runtime.fs import Fs
+from objstore.cluster.rebalance.messages import HolderRefused
+from objstore.cluster.setup.drives import DriveError
+from objstore.cluster.trust.channel import exchange
+from objstore.cluster.trust.cluster_key import KeyRing, Phase, key_body
+from objstore.cluster.trust.signature import signed
+from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.clock import SimClock
 from tests.support.cluster import objstore
@@ -165,7 +165,7 @@ class Joining:
     def run(self, token=None):
         """Returns what it said."""
         said = []
-        self.agents.blocking(joining.join, self.directory, self.plan, token, Fs(), said.append)
+        self.agents.blocking(join.join, self.directory, self.plan, token, Fs(), said.append)
         return " ".join(said)
 
     def start(self):

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from objstore.cluster.cluster_key import KeyRing
-from objstore.cluster.holder import Holder
-from objstore.cluster.members import read
-from objstore.runtime.fs import Fs
+from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.state.members import read
+from objstore.cluster.trust.cluster_key import KeyRing
+from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.recording_fs import PowerCut, RecordingFs
 

@@ -4,8 +4,8 @@ import pytest
 
 from objstore.config.inifile import read_ini
 from objstore.config.loader import load_app
-from objstore.http.environ import INFO
-from objstore.http.response import Response
+from objstore.http.wsgi.environ import INFO
+from objstore.http.wsgi.response import Response
 from tests.support.pipeline import send
 
 HERE = "tests.unit.config.test_loader"

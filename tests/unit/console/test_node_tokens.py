@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.cluster import token
+from objstore.cluster.trust import join_token
 from tests.support.agents import Agents
 from tests.unit.console.conftest import asking
 
@@ -14,7 +14,7 @@ def test_a_machine_joins_by_the_command_that_the_console_tells(tmp_path):
         words = answer["command"].split()
         assert (answer["holder"], answer["token"]) == (words[2], words[4])
         assert status == 200 and words[:2] == ["objstore", "join"] and words[3] == "--token"
-        agents.token = token.parse(words[4])
+        agents.token = join_token.parse(words[4])
         assert agents.join("z2").directory.exists
         assert words[4] not in first.directory.log_file("changes", "-").read_text()
 

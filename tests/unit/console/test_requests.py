@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from objstore.http.environ import Outcome
-from objstore.http.request_counts import RequestCounts
-from objstore.http.request_history import RequestHistory
+from objstore.http.telemetry.request_counts import RequestCounts
+from objstore.http.telemetry.request_history import RequestHistory
+from objstore.http.wsgi.environ import Outcome
 from tests.support.cluster import objstore
 
 

@@ -13,7 +13,7 @@ from objstore.daemon.runner import BACK_OFF_MAX_S, BACKLOG, PAUSE_MIN_S, pause_s
 from objstore.daemon.settings import Rate
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.metrics import Statsd
+from objstore.runtime.telemetry.statsd import Statsd
 from tests.support.clock import SimClock
 from tests.support.passes import ListedPass, make_runner
 from tests.support.statsd import statsd_server

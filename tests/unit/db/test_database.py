@@ -15,11 +15,11 @@ import pytest
 
 from objstore.core.errors import Corrupt, InsufficientStorage, LockTimeout, NotFound
 from objstore.core.listing import Selection
-from objstore.db import pending
-from objstore.db.account import AccountBroker
+from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import Handle, connect, identity_of
+from objstore.db.pending import records
 from objstore.runtime import green
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from tests.support.databases import (
     NOW,
     SECRETS,
@@ -77,7 +77,7 @@ def names(broker, policy=0):
 
 
 def pending_size(broker):
-    return pending.size(broker.database.location.pending_path)
+    return records.size(broker.database.location.pending_path)
 
 
 @pytest.mark.parametrize("code", [errno.EIO, errno.EROFS, errno.ENOSPC], ids=["failing", "read-only", "full"])
@@ -124,7 +124,7 @@ def _said(code, text):
 def test_row_is_on_disk_when_add_returns(tmp_path):
     broker = make_container(tmp_path)
     broker.add(row("o"))
-    rows, _ = pending.parse(pending.read(broker.database.location.pending_path), pending.object_row)
+    rows, _ = records.parse(records.read(broker.database.location.pending_path), records.object_row)
     assert rows == [row("o")]
 
 
@@ -292,7 +292,7 @@ def test_rows_are_taken_while_a_change_goes_on(tmp_path):
     may_end.set()
     task.join()
     assert broker.info(fresh=False).object_count == 1
-    waiting, _ = pending.parse(pending.read(broker.database.location.pending_path), pending.object_row)
+    waiting, _ = records.parse(records.read(broker.database.location.pending_path), records.object_row)
     assert [one.name for one in waiting] == ["meanwhile"]
     broker.add(row("after"))
     assert names(broker) == ["after", "before", "meanwhile"]

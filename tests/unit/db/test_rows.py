@@ -1,6 +1,6 @@
 """Rows into the tables: many at once leave what they leave one by one."""
 
-from objstore.db.outbound import local_state
+from objstore.db.replication.outbound import local_state
 from objstore.db.rows import MANY, merge_object_rows
 from tests.support.databases import make_container, row
 

@@ -9,9 +9,9 @@ import pytest
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.account import AccountBroker
+from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import chexor, connect
-from objstore.db.container import ContainerBroker
+from objstore.db.container.broker import ContainerBroker
 from tests.support.databases import (
     SECRETS,
     VECTORS,

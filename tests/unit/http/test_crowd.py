@@ -5,7 +5,7 @@ import os
 
 from greenlet import greenlet
 
-from objstore.http.server import ServerLimits
+from objstore.http.server.listener import ServerLimits
 from objstore.runtime import green
 from tests.support.http import RawClient, running_server, wait_until
 

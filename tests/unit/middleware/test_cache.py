@@ -5,7 +5,7 @@ import pytest
 from objstore.cache.memcached import MemcachedCache
 from objstore.cache.memory import MemoryCache
 from objstore.config.errors import ConfigError
-from objstore.http.environ import CACHE
+from objstore.http.wsgi.environ import CACHE
 from objstore.middleware.cache import filter_factory
 from tests.support.pipeline import RecordingApp, send
 

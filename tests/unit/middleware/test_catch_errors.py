@@ -6,7 +6,7 @@ import re
 import pytest
 
 from objstore.core.errors import ClientDisconnected, InvalidName
-from objstore.http.environ import TRANSACTION_ID
+from objstore.http.wsgi.environ import TRANSACTION_ID
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings, filter_factory
 from tests.support.pipeline import RecordingApp, send
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.http.response import Response
+from objstore.http.wsgi.response import Response
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from tests.support.pipeline import RecordingApp, send
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.http.response import Response
+from objstore.http.wsgi.response import Response
 from objstore.middleware.listing_formats import filter_factory
 from tests.support.pipeline import RecordingApp, make_environ, send
 

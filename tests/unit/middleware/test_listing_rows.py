@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from objstore.http import environ as keys
-from objstore.http.listing_rows import ListingRows, rows_of
-from objstore.http.response import Response
-from objstore.http.subrequest import call
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.listing_rows import ListingRows, rows_of
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import call
 from objstore.middleware.listing_rows import rewritten
 from tests.support.pipeline import make_environ
 

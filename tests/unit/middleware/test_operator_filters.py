@@ -7,13 +7,13 @@ import pytest
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.info import ContainerInfo
-from objstore.http.environ import INFO, RESELLER
-from objstore.middleware.list_endpoints import ListEndpoints, ListEndpointsSettings
-from objstore.middleware.operator_access import refusal
+from objstore.http.wsgi.environ import INFO, RESELLER
+from objstore.middleware.auth.operator_access import refusal
+from objstore.middleware.monitoring.list_endpoints import ListEndpoints, ListEndpointsSettings
+from objstore.middleware.monitoring.xprofile import Xprofile, XprofileSettings
 from objstore.middleware.pipeline import problems
-from objstore.middleware.xprofile import Xprofile, XprofileSettings
-from objstore.ring.fileformat import RingFileError
-from objstore.runtime.sampling import Sampling
+from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.telemetry.profiler import Sampling
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, make_environ, send
 from tests.support.rings import make_ring

@@ -1,4 +1,4 @@
-"""middleware/metrics.py: who is answered at /metrics, and with what."""
+"""middleware/monitoring/metrics.py: who is answered at /metrics, and with what."""
 
 import gc
 import re
@@ -9,14 +9,21 @@ from pathlib import Path
 import pytest
 
 from objstore.core.hashing import HashSecrets
-from objstore.http.environ import IS_S3, RESELLER
-from objstore.http.request_counts import RequestCounts
-from objstore.http.response import Response
-from objstore.middleware import metrics as module
-from objstore.middleware.metrics import DEFINITIONS, Metrics, Operators, Report, filter_factory, metrics_token
-from objstore.middleware.node_metrics import NodeMetrics
-from objstore.middleware.proxy_logging import ProxyLogging, ProxyLoggingSettings
-from objstore.runtime.exposition import text
+from objstore.http.telemetry.request_counts import RequestCounts
+from objstore.http.wsgi.environ import IS_S3, RESELLER
+from objstore.http.wsgi.response import Response
+from objstore.middleware.monitoring import metrics as module
+from objstore.middleware.monitoring.metrics import (
+    DEFINITIONS,
+    Metrics,
+    Operators,
+    Report,
+    filter_factory,
+    metrics_token,
+)
+from objstore.middleware.monitoring.node_metrics import NodeMetrics
+from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
+from objstore.runtime.telemetry.exposition import text
 from tests.support.http import running_server
 from tests.support.pipeline import RecordingApp, finish, make_environ, send
 

@@ -1,4 +1,4 @@
-"""middleware/container_quotas.py and account_quotas.py."""
+"""middleware/limits/container_quotas.py and account_quotas.py."""
 
 import pytest
 
@@ -6,10 +6,10 @@ from objstore.core.errors import BodyTooLarge
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.policy import Policies, Policy
 from objstore.core.quota import Room, Usage
-from objstore.http.environ import ACL, AUTHORIZE, INFO, RESELLER
-from objstore.http.response import Response
-from objstore.middleware.account_quotas import AccountQuotas
-from objstore.middleware.container_quotas import ContainerQuotas
+from objstore.http.wsgi.environ import ACL, AUTHORIZE, INFO, RESELLER
+from objstore.http.wsgi.response import Response
+from objstore.middleware.limits.account_quotas import AccountQuotas
+from objstore.middleware.limits.container_quotas import ContainerQuotas
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send
 from tests.support.wsgi import MemoryBody

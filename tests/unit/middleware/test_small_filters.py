@@ -3,13 +3,13 @@
 import pytest
 
 from objstore.core.info import AccountInfo, ContainerInfo
-from objstore.http.environ import INFO
-from objstore.http.response import Response
-from objstore.middleware.crossdomain import Crossdomain, CrossdomainSettings
-from objstore.middleware.domain_remap import DomainRemap, DomainRemapSettings
-from objstore.middleware.etag_quoter import EtagQuoter, EtagQuoterSettings
-from objstore.middleware.name_check import NameCheck, NameCheckSettings
-from objstore.middleware.read_only import ReadOnly, ReadOnlySettings
+from objstore.http.wsgi.environ import INFO
+from objstore.http.wsgi.response import Response
+from objstore.middleware.limits.name_check import NameCheck, NameCheckSettings
+from objstore.middleware.limits.read_only import ReadOnly, ReadOnlySettings
+from objstore.middleware.objects.etag_quoter import EtagQuoter, EtagQuoterSettings
+from objstore.middleware.web.crossdomain import Crossdomain, CrossdomainSettings
+from objstore.middleware.web.domain_remap import DomainRemap, DomainRemapSettings
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send
 

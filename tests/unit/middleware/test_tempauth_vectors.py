@@ -10,18 +10,18 @@ from urllib.parse import unquote
 
 import pytest
 
-from objstore.core import acl
+from objstore.authz import swift_acl
 from objstore.core.errors import BadRequest
 from objstore.core.info import AccountInfo
 from objstore.core.limits import Limits
 from objstore.core.names import client_path
-from objstore.http import environ as keys
-from objstore.http.request import Request
-from objstore.http.response import Response, page
-from objstore.middleware.copy import Copy
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.middleware.auth.tempauth.filter import Tempauth
+from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
-from objstore.middleware.tempauth import Tempauth
-from objstore.middleware.tempauth_settings import TempauthSettings
+from objstore.middleware.objects.copy import Copy
 from tests.support.pipeline import send
 
 VECTORS = Path(__file__).parents[2] / "vectors" / "http"
@@ -89,7 +89,7 @@ class Model:
                 given = request.header(f"x-container-{kind}")
                 if given is not None:
                     try:
-                        container[kind] = acl.clean(given, for_writing=kind == "write")
+                        container[kind] = swift_acl.clean(given, for_writing=kind == "write")
                     except BadRequest as error:
                         return page(400, error.reason)
             is_new = name not in self.containers

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.storage.merge import MANIFEST_AT
+from objstore.storage.metadata_merge import MANIFEST_AT
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"

@@ -3,8 +3,8 @@
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.wire.promise import PROMISE, PROMISED, question, withdrawal
-from objstore.wire.times import NOTHING, Times
+from objstore.wire.consistency.promise import PROMISE, PROMISED, question, withdrawal
+from objstore.wire.consistency.times import NOTHING, Times
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"

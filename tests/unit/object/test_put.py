@@ -9,9 +9,9 @@ import pytest
 
 from objstore.core import pickles
 from objstore.runtime.checksum import crc32c, crc_text
-from objstore.runtime.devices import Devices
-from objstore.storage import pending
-from objstore.storage.disk import DiskEngine
+from objstore.runtime.disk.devices import Devices
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.outbox import pending
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, FakeBody, ObjectNode
 from tests.support.recording_fs import RecordingFs

@@ -1,4 +1,4 @@
-"""object/handlers/read.py and object/body.py: verified bodies, ranges, expiry, damage."""
+"""object/handlers/read.py and object/response_body.py: verified bodies, ranges, expiry, damage."""
 
 import hashlib
 import os
@@ -7,8 +7,8 @@ import threading
 import pytest
 
 from objstore.runtime import green
-from objstore.storage.disk import DiskEngine
-from objstore.storage.reader import FileBody
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.reader import FileBody
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"
@@ -31,9 +31,9 @@ def is_quarantined(node, path=PATH):
 
 def drop_crc(node):
     """Make the object one that another implementation wrote."""
-    from objstore.runtime.fs import Fs
-    from objstore.storage import metadata
-    from objstore.storage.metadata import Metadata
+    from objstore.runtime.disk.fs import Fs
+    from objstore.storage.files import metadata
+    from objstore.storage.files.metadata import Metadata
 
     fd = os.open(data_file(node), os.O_RDWR)
     found = metadata.read(Fs(), fd, lambda _: None)

@@ -21,9 +21,9 @@ import pytest
 from objstore.core import pickles
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import Scope
-from objstore.object.passes.deliver import Small
-from objstore.replication.rsync_push import Pushed, RsyncPush
-from objstore.ring.fileformat import save
+from objstore.object.passes.replicate.transfer import Small
+from objstore.replication.objects.rsync import Pushed, RsyncPush
+from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, LineBody, ObjectNode

@@ -1,13 +1,13 @@
-"""TIMES: the same is said by HTTP and by a line (wire/times.py)."""
+"""TIMES: the same is said by HTTP and by a line (wire/consistency/times.py)."""
 
 import logging
 
 import pytest
 
-from objstore.runtime.fs import Fs
-from objstore.runtime.votes import withhold
-from objstore.storage.disk import DiskEngine
-from objstore.wire.times import PROTOCOL, VOTE, parse_answer, question_line
+from objstore.consistency.sync_state import withhold
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.engine import DiskEngine
+from objstore.wire.consistency.times import PROTOCOL, VOTE, parse_answer, question_line
 from tests.support.object_server import ObjectNode
 
 KEPT, CHANGED, GONE = "/sdb1/5/a/c/kept", "/sdb1/5/a/c/changed", "/sdb1/5/a/c/gone"

@@ -12,7 +12,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.ring.model import Node
 from objstore.runtime import green
-from objstore.runtime.listen import listen
+from objstore.runtime.net.listen import listen
 from objstore.wire.container_update import Redirect
 from tests.support.clock import SimClock
 from tests.support.rings import make_device

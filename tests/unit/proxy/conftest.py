@@ -1,6 +1,6 @@
 import pytest
 
-from objstore.runtime import generations
+from objstore.runtime.shared_memory import generations
 from tests.support.peers import ScriptedPeers
 from tests.support.storage_nodes import STRONG, StorageNodes, eventually
 

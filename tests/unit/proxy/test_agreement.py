@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from objstore.consistency.read_quorum import Agreement, Spread
 from objstore.core.timestamp import Timestamp
-from objstore.proxy.agreement import Agreement, Spread
-from objstore.wire.times import NOTHING, Times
+from objstore.wire.consistency.times import NOTHING, Times
 
 
 def there(data, touched=None):

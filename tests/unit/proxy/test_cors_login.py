@@ -2,9 +2,9 @@
 
 import pytest
 
-from objstore.middleware.tempauth import Tempauth
-from objstore.middleware.tempauth_settings import TempauthSettings
-from objstore.middleware.tempauth_throttle import Throttle
+from objstore.middleware.auth.tempauth.filter import Tempauth
+from objstore.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.middleware.auth.tempauth.throttle import Throttle
 from tests.support.pipeline import send
 from tests.support.storage_nodes import StorageNodes
 

@@ -5,16 +5,16 @@ import shutil
 
 import pytest
 
-from objstore.http.client import ConnectionPool
-from objstore.peers.db_replicas import DatabasePeers
+from objstore.consistency.sync_state import Votes, withhold
+from objstore.http.client.api import ConnectionPool
+from objstore.peers.database_replication import DatabasePeers
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.replicate import ReplicateCalls
-from objstore.replication import catching_up
-from objstore.replication.catching_up import CatchingUp
-from objstore.ring.fileformat import load
+from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication import backfill
+from objstore.replication.backfill import CatchingUp
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.fs import Fs
-from objstore.runtime.votes import Votes, withhold
+from objstore.runtime.disk.fs import Fs
 from tests.support.storage_nodes import Away, StorageNodes
 
 CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
@@ -22,7 +22,7 @@ CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
-    monkeypatch.setattr(catching_up, "RING_KNOWN_S", 0.0)
+    monkeypatch.setattr(backfill, "RING_KNOWN_S", 0.0)
     with StorageNodes(tmp_path, nodes=4, consistency="strong") as running:
         yield running
 

@@ -7,9 +7,9 @@ import shutil
 import pytest
 
 from objstore.core.errors import ClientDisconnected, ClientTooSlow
-from objstore.http.environ import ACL, AUTHORIZE, BEFORE_COMMIT, NEVER_EXPIRES, OWNER
-from objstore.http.response import page
-from objstore.http.subrequest import call
+from objstore.http.wsgi.environ import ACL, AUTHORIZE, BEFORE_COMMIT, NEVER_EXPIRES, OWNER
+from objstore.http.wsgi.response import page
+from objstore.http.wsgi.subrequest import call
 from objstore.runtime import green
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import StorageNodes, eventually
@@ -632,7 +632,7 @@ def test_a_get_resumes_from_another_replica_when_its_server_dies_in_mid_body(fra
 
 
 def test_a_get_is_cut_when_its_server_finds_the_object_corrupt(fragile):
-    from objstore.proxy.object_body import BodyLost
+    from objstore.proxy.read.object_body import BodyLost
 
     proxy = fragile.proxy(**PATIENT)
     body = BIG * 20

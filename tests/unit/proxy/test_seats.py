@@ -8,16 +8,16 @@ from itertools import combinations
 
 import pytest
 
+from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.joint_quorum import Seats, seats_of
+from objstore.consistency.sync_state import withhold
 from objstore.proxy.app import app_factory
-from objstore.proxy.bucket_names import ClaimedNames
-from objstore.proxy.seats import Seats, seats_of
-from objstore.proxy.voters import Voters
+from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.ring import reload
-from objstore.ring.fileformat import load, save
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import HASH_BITS, Move, Node, Ring, RingHeader
-from objstore.runtime.fs import Fs
-from objstore.runtime.votes import withhold
-from objstore.wire.times import NO_VOTE, naming
+from objstore.runtime.disk.fs import Fs
+from objstore.wire.consistency.times import NO_VOTE, naming
 from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
 from tests.support.sharding import Sharding
@@ -180,7 +180,7 @@ def test_a_majority_of_only_one_placement_is_no_quorum(nodes, lost):
 
 @pytest.mark.parametrize("refusing", [C, D], ids="CD")
 def test_a_row_needs_both_members_of_the_shared_seat_once_both_are_in_sync(nodes, refusing, monkeypatch):
-    monkeypatch.setattr("objstore.proxy.listed._PAUSES_S", (0.0,))
+    monkeypatch.setattr("objstore.proxy.consistency.row_quorum._PAUSES_S", (0.0,))
     begin_move(nodes, is_in_sync=True)
     nodes.refuses = lambda kind, node, environ: (
         kind == "container" and node in (A, refusing) and environ["REQUEST_METHOD"] in ("PUT", "UPDATE")

@@ -13,9 +13,9 @@ from objstore.container.passes.replicate import Containers
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.timestamp import Timestamp
 from objstore.db.location import CONTAINERS
+from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ObjectRow
-from objstore.db.outbound import local_state
-from objstore.db.reclaim import reclaim
+from objstore.db.replication.outbound import local_state
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.proxy.shards import listing
 from objstore.wire import shard_range

@@ -6,11 +6,11 @@ from contextlib import closing
 
 import pytest
 
+from objstore.consistency.in_sync_replicas import Voters
 from objstore.proxy.app import app_factory
-from objstore.proxy.voters import Voters
-from objstore.ring.fileformat import load, save
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import HASH_BITS, Node, Ring, RingHeader
-from objstore.wire.times import NO_VOTE, naming
+from objstore.wire.consistency.times import NO_VOTE, naming
 from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
 from tests.support.sharding import Sharding

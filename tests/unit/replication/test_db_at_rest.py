@@ -11,8 +11,8 @@ import pytest
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassReport
 from objstore.db.connection import connect
 from objstore.ring.model import Ring
-from objstore.runtime import stamps
-from objstore.wire.stamps import CONTENT_TYPE
+from objstore.runtime.disk import change_tokens
+from objstore.wire.replication.change_tokens import CONTENT_TYPE
 from tests.support.database_replicas import Replicas, at, rows
 from tests.support.storage_nodes import StorageNodes
 
@@ -47,7 +47,7 @@ class Nodes:
 @pytest.fixture
 def containers(tmp_path, monkeypatch):
     # Each test would have to wait for a second after every change.
-    monkeypatch.setattr(stamps, "SETTLED_S", 0.0)
+    monkeypatch.setattr(change_tokens, "SETTLED_S", 0.0)
     with StorageNodes(tmp_path) as nodes, contextlib.closing(Replicas(nodes, "container")) as replicas:
         yield replicas
 

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from objstore.db.container import KIND, ContainerBroker
+from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
-from objstore.replication.db_removal import remove_empty
+from objstore.replication.databases.removal import remove_empty
 from tests.support.databases import LOGGER, NOW, SECRETS, row
 
 HASH = SECRETS.hash_path("AUTH_v", "c")

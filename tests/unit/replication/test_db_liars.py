@@ -7,11 +7,11 @@ import sqlite3
 
 import pytest
 
-from objstore.db.outbound import local_state
-from objstore.peers import db_replicas
-from objstore.replication.db_file import Files
-from objstore.replication.db_plan import Fate
-from objstore.replication.db_sender import Sender
+from objstore.db.replication.outbound import local_state
+from objstore.peers import database_replication
+from objstore.replication.databases.file_transfer import Files
+from objstore.replication.databases.plan import Fate
+from objstore.replication.databases.sender import Sender
 from tests.support.backends import POLICIES, SECRETS, container_server
 from tests.support.clock import SimClock
 from tests.support.databases import make_container, row, time_of
@@ -104,7 +104,7 @@ def test_an_answer_to_sync_that_cannot_be_right_changes_nothing(tmp_path, lie):
 
 
 def test_an_answer_without_end_is_cut_off(tmp_path, monkeypatch):
-    monkeypatch.setattr(db_replicas, "REPLY_BYTES_MAX", 1000)
+    monkeypatch.setattr(database_replication, "REPLY_BYTES_MAX", 1000)
     report, before, after, _ = sent(tmp_path, reply(metadata=" " * 5000))
     assert report.fate is Fate.FAILED
     assert after == before

@@ -7,14 +7,15 @@ import json
 
 import pytest
 
-from objstore.db import account, container
+from objstore.db.account import broker
+from objstore.db.container import broker as container
+from objstore.db.container.shards import merge_ranges
 from objstore.db.database import Databases
-from objstore.db.outbound import local_state
-from objstore.db.shards import merge_ranges
-from objstore.peers.db_replicas import Place
-from objstore.replication.db_file import Files
-from objstore.replication.db_rsync import Rsync
-from objstore.replication.db_sender import Limits, Sender
+from objstore.db.replication.outbound import local_state
+from objstore.peers.database_replication import Place
+from objstore.replication.databases.file_transfer import Files
+from objstore.replication.databases.rsync import Rsync
+from objstore.replication.databases.sender import Limits, Sender
 from objstore.wire.shard_range import shard_range_of
 from tests.support.backends import POLICIES
 from tests.support.clock import SimClock
@@ -67,7 +68,7 @@ def database_as_recorded(tmp_path, sender, talk):
     first = json.loads(talk[0]["request"]["body"])
     is_account = sender.startswith("account")
     hash_hex = talk[0]["request"]["path"].rpartition("/")[2]
-    kind = account.KIND if is_account else container.KIND
+    kind = broker.KIND if is_account else container.KIND
     database = Databases(kind, LOGGER).at(str(tmp_path), "7", hash_hex)
     names = names_of(talk, is_account)
     _, max_row, hash_text, own_id, created, put, delete, metadata, *more = first
@@ -79,7 +80,7 @@ def database_as_recorded(tmp_path, sender, talk):
 
     def fill(connection):
         if is_account:
-            account.initialize(connection, *names, NOW, NOW, own_id, {})
+            broker.initialize(connection, *names, NOW, NOW, own_id, {})
         else:
             container.initialize(connection, *names, NOW, NOW, more[2], own_id, {})
             merge_ranges(connection, [shard_range_of(item) for item in ranges])

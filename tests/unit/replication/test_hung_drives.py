@@ -9,20 +9,23 @@ import pytest
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.db import on_disk
 from objstore.db.database import Database
-from objstore.object import device_source
-from objstore.object.passes.deliver import Small
+from objstore.object.passes.replicate.transfer import Small
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.replication import db_upload, rsync_process
-from objstore.replication.db_rsync import Rsync
-from objstore.replication.rsync_push import RsyncPush
-from objstore.runtime import drive_health, green, stalls
-from objstore.runtime.devices import Devices
-from objstore.runtime.drive_health import DRIVES
-from objstore.runtime.fs import Fs
-from objstore.storage.disk import DiskEngine
-from objstore.storage.partitions import PartitionPlaces
-from objstore.wire.replicate_database import Piece
-from objstore.wire.times import SPREAD, TO
+from objstore.replication import rsync_process
+from objstore.replication.databases import upload
+from objstore.replication.databases.rsync import Rsync
+from objstore.replication.objects import drive_source
+from objstore.replication.objects.rsync import RsyncPush
+from objstore.runtime import green
+from objstore.runtime.concurrency import stalls
+from objstore.runtime.disk import drive_health
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.wire.consistency.times import SPREAD, TO
+from objstore.wire.replication.replicate_database import Piece
 from tests.support.backends import container_server
 from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
@@ -30,8 +33,8 @@ from tests.support.storage_nodes import StorageNodes
 from tests.support.wsgi import call
 from tests.unit.object import test_ssync as ssync
 from tests.unit.replication import test_db_at_rest as at_rest
-from tests.unit.replication import test_db_rpc as db_rpc
-from tests.unit.replication import test_db_sender as db_sender
+from tests.unit.replication.databases import test_receiver as db_rpc
+from tests.unit.replication.databases import test_sender as db_sender
 
 containers, nodes = at_rest.containers, at_rest.nodes
 HANGING_RSYNC = ["sleep", "600"]
@@ -121,7 +124,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
         copies = Copies(nodes)
         source, target, _ = copies.primaries(name)
         copies.put(source, name)
-        hang.at(device_source, "open_replica", nodes.device_root(source) / f"sd{source}")
+        hang.at(drive_source, "open_replica", nodes.device_root(source) / f"sd{source}")
         replica = copies.ring.primaries(copies.partition(name))[0]
         client = NodeClient("tester", Timeouts(60, 60))
         response = client.ask(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
@@ -132,7 +135,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
 
 def test_an_upload_of_a_database_reports_507(tmp_path, hang):
     app = container_server(tmp_path)
-    hang.at(db_upload, "_write", tmp_path / "sdb1")
+    hang.at(upload, "_write", tmp_path / "sdb1")
     assert call(app, "REPLICATE", db_rpc.RPC, dict(Piece("copy", 0).headers()), body=b"x").status == 507
 
 

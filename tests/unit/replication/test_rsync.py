@@ -2,8 +2,8 @@
 
 import pytest
 
+from objstore.replication.objects.rsync import TEMPORARY_PATTERN, Pushed, RsyncPush
 from objstore.replication.rsync_module import checked_module, module_of
-from objstore.replication.rsync_push import TEMPORARY_PATTERN, Pushed, RsyncPush
 from objstore.ring.model import Node
 from tests.support.rings import make_device
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from objstore.ring.lookup import TierIndex, handoff_ids, primary_ids
 from tests.support.rings import make_ring
 

@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from objstore.ring.fileformat import RingFileError, save
+from objstore.ring.formats.ring_file import RingFileError, save
 from objstore.ring.reload import ReloadingRing
 from tests.support.clock import SimClock
 from tests.support.rings import make_ring

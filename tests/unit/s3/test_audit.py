@@ -5,10 +5,10 @@ from zlib import crc32
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies, Policy
-from objstore.object.passes.audit import ObjectAuditor
-from objstore.object.passes.audit_settings import ObjectAuditorSettings
+from objstore.object.passes.audit.daemon import ObjectAuditor
+from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.auditing import UNPACED, audit
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes

@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from objstore.http.environ import S3_REQUEST
-from objstore.http.response import Response
+from objstore.http.wsgi.environ import S3_REQUEST
+from objstore.http.wsgi.response import Response
 from tests.s3.signing import Signer
 from tests.support.pipeline import RecordingApp, make_environ
 from tests.unit.s3.world import HOST, OK, SECRET, World

@@ -3,8 +3,8 @@
 import pytest
 
 from objstore.s3 import routes
-from objstore.s3.errors import S3Error
-from objstore.s3.target import Target
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import Target
 from tests.support.pipeline import make_environ
 
 TARGETS = {"bucket": Target("bucket"), "object": Target("bucket", "key")}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from urllib.parse import unquote
 
+from objstore.authz.access_keys import AccessKey
 from objstore.core.info import ContainerInfo
-from objstore.http import environ as keys
-from objstore.http.access_keys import AccessKey
-from objstore.http.response import Response
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.response import Response
 from objstore.s3.filter import S3
 from objstore.s3.settings import S3Settings
 from tests.s3.signing import Signer

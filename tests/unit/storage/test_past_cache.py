@@ -1,10 +1,10 @@
-"""storage/writer.py: bodies that go to the disk past the page cache are the bytes that came."""
+"""storage/files/writer.py: bodies that go to the disk past the page cache are the bytes that came."""
 
 import mmap
 import os
 
-from objstore.runtime.fs import Fs
-from objstore.storage.writer import WriteSettings
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.writer import WriteSettings
 from tests.support.objects import make_address, make_disk_engine, ts
 
 ADDRESS = make_address()

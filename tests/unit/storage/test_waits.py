@@ -1,8 +1,9 @@
-"""storage/writer.py: how often a write waits for the disk. Each time is a journal commit and a flush of its cache."""
+"""storage/files/writer.py: how often a write waits for the disk. Each time is a journal commit and a flush of its
+cache."""
 
 import pytest
 
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from tests.support.objects import make_address, make_disk_engine, ts
 
 ADDRESS = make_address()

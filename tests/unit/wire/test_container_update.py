@@ -5,7 +5,7 @@ import json
 import pytest
 
 from objstore.core.errors import BadRequest
-from objstore.db.wire_rows import object_row_of
+from objstore.db.replication.wire_rows import object_row_of
 from objstore.wire import container_update
 from objstore.wire.container_update import Cause, ContainerUpdate, Redirect
 from tests.support.objects import ts

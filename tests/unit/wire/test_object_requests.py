@@ -5,7 +5,7 @@ import pytest
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.wire import object_change, object_read
-from objstore.wire.times import Times
+from objstore.wire.consistency.times import Times
 from tests.support.objects import ts
 
 SLO, OTHER = "x-object-sysmeta-slo-etag", "x-object-sysmeta-other"

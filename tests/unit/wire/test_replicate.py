@@ -1,11 +1,12 @@
-"""Both ends of wire/replicate_objects.py, wire/replicate_database.py and wire/stamps.py."""
+"""Both ends of wire/replication/replicate_objects.py, wire/replication/replicate_database.py and
+wire/replication/change_tokens.py."""
 
 import pytest
 
+from objstore.core.change_tokens import UNSETTLED
 from objstore.core.errors import BadRequest
-from objstore.core.stamps import UNSETTLED
-from objstore.wire import replicate_database, replicate_objects, stamps
-from objstore.wire.replicate_database import Piece, State
+from objstore.wire.replication import change_tokens, replicate_database, replicate_objects
+from objstore.wire.replication.replicate_database import Piece, State
 
 
 def test_digests_of_suffixes():
@@ -44,10 +45,10 @@ def test_a_piece_of_a_file():
 
 def test_stamps_that_have_changed():
     remembered = {3: b"a" * 16, 9: b"b" * 16}
-    question = stamps.Question.parse(stamps.Question.about(remembered).encode())
+    question = change_tokens.Question.parse(change_tokens.Question.about(remembered).encode())
     assert question.partitions == [3, 9]
     assert question.is_unchanged(list(remembered.values()))
     assert not question.is_unchanged([b"a" * 16, UNSETTLED])
-    kind = {"content-type": stamps.CONTENT_TYPE}
-    assert stamps.changed(remembered, kind, b"a" * 16 + b"c" * 16) == {9}
-    assert stamps.changed(remembered, {}, b"a" * 16 + b"b" * 16) == {3, 9}
+    kind = {"content-type": change_tokens.CONTENT_TYPE}
+    assert change_tokens.changed(remembered, kind, b"a" * 16 + b"c" * 16) == {9}
+    assert change_tokens.changed(remembered, {}, b"a" * 16 + b"b" * 16) == {3, 9}

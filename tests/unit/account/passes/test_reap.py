@@ -13,11 +13,11 @@ from objstore.core.names import wsgi_of
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Scope
 from objstore.db.merge import ContainerRow
-from objstore.http.client import request
-from objstore.peers.deletions import DirectClient
-from objstore.ring.fileformat import load
+from objstore.http.client.api import request
+from objstore.peers.direct_client import DirectClient
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import Replicas
 from tests.support.storage_nodes import StorageNodes
 

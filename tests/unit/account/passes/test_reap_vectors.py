@@ -6,10 +6,10 @@ import re
 from array import array
 
 from objstore.account.passes.reap import AccountReaper, Reap
-from objstore.peers.deletions import DirectClient
+from objstore.peers.direct_client import DirectClient
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.http import running_server
 from tests.support.replica_server import ReplicaServer

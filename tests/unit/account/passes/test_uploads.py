@@ -6,10 +6,10 @@ from objstore.account.passes.uploads import AccountUploadReaper, is_turn
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.http.internal import InternalClient
-from objstore.ring.fileformat import load
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import eventually

@@ -6,20 +6,20 @@ import time
 
 import pytest
 
-from objstore.cli import reconciler_enqueue
+from objstore.cli.tools import reconciler_enqueue
 from objstore.config.cluster import load_cluster
-from objstore.container.passes.reconcile import ContainerPolicies, ContainerReconciler
-from objstore.container.passes.reconcile_plan import DELETE_TYPE, PUT_TYPE, entry_name, queue_container
-from objstore.container.passes.reconcile_settings import ContainerReconcilerSettings
-from objstore.core.headers import environ_key
+from objstore.container.passes.reconcile.daemon import ContainerPolicies, ContainerReconciler
+from objstore.container.passes.reconcile.plan import DELETE_TYPE, PUT_TYPE, entry_name, queue_container
+from objstore.container.passes.reconcile.settings import ContainerReconcilerSettings
+from objstore.core.http.headers import environ_key
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.misplaced import QUEUE_ACCOUNT
-from objstore.http.internal import InternalClient
-from objstore.http.response import Response
+from objstore.db.container.misplaced import QUEUE_ACCOUNT
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.response import Response
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import QueueRows, direct_client
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.wire.container_update import ContainerUpdate

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.container.passes.reconcile_plan import (
+from objstore.container.passes.reconcile.plan import (
     Copy,
     Entry,
     Step,

@@ -10,10 +10,10 @@ from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, new_id
 from objstore.daemon.pass_ import EVERYTHING, Scope
-from objstore.db.container import ContainerBroker
-from objstore.http.environ import SEGMENTS, KnownSegment
-from objstore.http.outgoing import BadAnswer, ServiceBroken, ServiceSilent, ServiceUnreachable
-from objstore.http.response import Response, page
+from objstore.db.container.broker import ContainerBroker
+from objstore.http.client.external import BadAnswer, ServiceBroken, ServiceSilent, ServiceUnreachable
+from objstore.http.wsgi.environ import SEGMENTS, KnownSegment
+from objstore.http.wsgi.response import Response, page
 from tests.support.storage_nodes import StorageNodes
 from tests.support.sync_world import SyncWorld, write_realms
 

@@ -2,18 +2,18 @@
 
 import pytest
 
-from objstore.container.passes.sync_container import AWAY_AT_MOST, BATCH, FAILED_AT_MOST, ContainerTurn, Share
-from objstore.container.passes.sync_peer import DONE, Said, Verdict
-from objstore.container.passes.sync_progress import Memory, Progress
-from objstore.container.passes.sync_settings import ContainerSyncSettings
-from objstore.container.passes.sync_target import Target
+from objstore.container.passes.sync.container import AWAY_AT_MOST, BATCH, FAILED_AT_MOST, ContainerTurn, Share
+from objstore.container.passes.sync.peer import DONE, Said, Verdict
+from objstore.container.passes.sync.progress import Memory, Progress
+from objstore.container.passes.sync.settings import ContainerSyncSettings
+from objstore.container.passes.sync.target import Target
 from objstore.core.errors import BadRequest
 from objstore.core.sync_realms import Realm, Realms, SignedMessage, signature
-from objstore.db import replica
+from objstore.db.container.sync_rows import raise_points, rows_after, sync_state
 from objstore.db.location import CONTAINERS
+from objstore.db.replication import inbound
 from objstore.db.rows import merge_object_rows
-from objstore.db.sync_rows import raise_points, rows_after, sync_state
-from objstore.wire.replicate_database import State
+from objstore.wire.replication.replicate_database import State
 from tests.support.databases import make_container, row, time_of
 
 ONE, OF_TWO = Share(0, 1), Share(0, 2)
@@ -209,10 +209,10 @@ def test_a_replica_that_hears_of_a_new_target_begins_at_the_first_row(turns):
         delete_timestamp=info.delete_timestamp, metadata=heard,
     )  # fmt: skip
     now = time_of(10).internal
-    turns.broker.database.write(lambda connection: replica.take_over(connection, CONTAINERS, remote, now))
+    turns.broker.database.write(lambda connection: inbound.take_over(connection, CONTAINERS, remote, now))
     assert turns.points() == (-1, -1)
     turns.take()
-    turns.broker.database.write(lambda connection: replica.take_over(connection, CONTAINERS, remote, now))
+    turns.broker.database.write(lambda connection: inbound.take_over(connection, CONTAINERS, remote, now))
     assert turns.points()[0] == 10
 
 

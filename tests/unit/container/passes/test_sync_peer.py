@@ -2,10 +2,10 @@
 
 import pytest
 
-from objstore.container.passes.sync_peer import Peer, Verdict
-from objstore.container.passes.sync_target import Target
+from objstore.container.passes.sync.peer import Peer, Verdict
+from objstore.container.passes.sync.target import Target
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.http.outgoing import Outgoing
+from objstore.http.client.external import Outgoing
 from tests.support.raw_peers import raw_peer
 
 AT = Timestamp.parse("1700000000.00000")

@@ -1,16 +1,16 @@
-"""container/passes/update.py over real databases and scripted account servers."""
+"""container/passes/update/daemon.py over real databases and scripted account servers."""
 
 import os
 import time
 
 import pytest
 
-from objstore.container.passes import update
-from objstore.container.passes.seen import Look, Seen, look
-from objstore.container.passes.update import ContainerUpdater
+from objstore.container.passes.update import daemon
+from objstore.container.passes.update.change_tracker import Look, Seen, look
+from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.daemon.pass_ import EVERYTHING, Scope
 from objstore.db.location import CONTAINERS, Location
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.support.clock import SimClock
 from tests.support.databases import SECRETS, container_databases, make_container, row, time_of
 from tests.support.passes import make_runner
@@ -187,7 +187,7 @@ def test_a_quiet_partition_is_passed_over_until_something_in_it_changes_or_is_du
     the_pass = updater(tmp_path, accounts, clock, seen=Seen(again_s=60.0))
     for _ in range(3):
         run(the_pass)
-    monkeypatch.setattr(update, "look", lambda location: looks.append(location) or look(location))
+    monkeypatch.setattr(daemon, "look", lambda location: looks.append(location) or look(location))
     run(the_pass)
     assert not looks
     broker.add(row("o"))
@@ -220,13 +220,13 @@ def test_recon_knows_when_the_last_pass_began_that_left_nothing_to_do(tmp_path, 
     for pause_s in (0, 1):  # It fails, and the account is left alone.
         clock.advance(pause_s)
         runner.run_once()
-        assert update._last_clean_pass_s(cache) == 0.0
+        assert daemon._last_clean_pass_s(cache) == 0.0
     accounts.statuses.clear()
     clock.advance(100)
     runner.run_once()
-    assert update._last_clean_pass_s(cache) == clock.seconds
+    assert daemon._last_clean_pass_s(cache) == clock.seconds
     (cache / "container.recon").write_text('{"container_updater_settled": []}')
-    assert update._last_clean_pass_s(cache) == 0.0
+    assert daemon._last_clean_pass_s(cache) == 0.0
 
 
 def test_an_account_that_is_gone_is_no_failure_when_it_is_told_again(tmp_path, clock):

@@ -4,15 +4,15 @@ import json
 from array import array
 from contextlib import ExitStack
 
-from objstore.container.passes.update import ContainerUpdater
+from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.core.timestamp import Timestamp
-from objstore.db.container import ContainerBroker
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
+from objstore.runtime.disk.devices import Devices
 from tests.replay.wire.sink import Sink
 from tests.support.backends import SECRETS
 from tests.support.databases import VECTORS, container_databases

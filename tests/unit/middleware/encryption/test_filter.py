@@ -11,8 +11,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from objstore.core.errors import ClientDisconnected
-from objstore.core.headers import title
-from objstore.http.subrequest import BytesInput
+from objstore.core.http.headers import title
+from objstore.http.wsgi.subrequest import BytesInput
 from tests.support.encryption import RECORDED_SECRET, encrypting
 from tests.support.storage_nodes import ProxyClient, StorageNodes
 

@@ -6,7 +6,7 @@ import os
 import pytest
 
 from objstore.config.errors import ConfigError
-from objstore.http.environ import KEYRING
+from objstore.http.wsgi.environ import KEYRING
 from objstore.middleware.encryption.crypto_meta import KeyId
 from objstore.middleware.encryption.keymaster import filter_factory
 from tests.support.pipeline import RecordingApp, send

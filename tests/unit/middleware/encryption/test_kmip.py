@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.config.errors import ConfigError
-from objstore.http.environ import KEYRING
+from objstore.http.wsgi.environ import KEYRING
 from objstore.middleware.encryption import ttlv
 from objstore.middleware.encryption.crypto_meta import KeyId
 from objstore.middleware.encryption.keyring import Keyring

@@ -5,8 +5,8 @@ import os
 import pytest
 
 from objstore.config.errors import ConfigError
-from objstore.http.environ import KEYRING
-from objstore.http.tls import server_context
+from objstore.http.transport.tls import server_context
+from objstore.http.wsgi.environ import KEYRING
 from objstore.middleware.encryption.crypto_meta import KeyId
 from objstore.middleware.encryption.keyring import Keyring
 from objstore.middleware.encryption.kms_keymaster import filter_factory

@@ -2,8 +2,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.core import ranges
-from objstore.core.ranges import Span
+from objstore.core.http import ranges
+from objstore.core.http.ranges import Span
 from objstore.middleware.encryption.crypto import KeyStream
 from objstore.middleware.encryption.crypto_meta import Undecipherable
 from objstore.middleware.encryption.multipart import HEAD_BYTES_MAX, MultipartStream, boundary_of

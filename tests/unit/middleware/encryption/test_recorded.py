@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from objstore.http.response import Response
-from objstore.http.subrequest import IteratorInput
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.middleware.encryption.crypto_meta import CryptoMeta, Sealed
 from tests.support.encryption import body_of, encrypting, footers_of, headers_of, recorded
 from tests.support.pipeline import RecordingApp, send

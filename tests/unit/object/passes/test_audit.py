@@ -9,9 +9,9 @@ from base64 import b64encode
 import pytest
 
 from objstore.daemon.pass_ import EVERYTHING, Scope
-from objstore.object.passes.audit_settings import ObjectAuditorSettings
+from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.checksum import hasher
-from objstore.runtime.fs import Fs
+from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from tests.support.auditing import AT, audit, make_auditor
 from tests.support.clock import SimClock
@@ -202,7 +202,7 @@ class TestAbsenceOfEvidence:
                 raise OSError(errno.EIO, "Input/output error")
             return real(fd, count, offset)
 
-        monkeypatch.setattr("objstore.storage.reader.os.pread", pread)
+        monkeypatch.setattr("objstore.storage.files.reader.os.pread", pread)
         counts, _ = audit(make_auditor(tmp_path, clock))
         assert counts["errors"] == 1 and "quarantined" not in counts
         assert names_of(tmp_path, make_address())
@@ -343,7 +343,7 @@ class TestHouseKeeping:
 class TestPace:
     def test_bytes_and_files_are_paced(self, tmp_path, clock, engine, monkeypatch):
         waits = []
-        monkeypatch.setattr("objstore.object.passes.audit.green.sleep", lambda seconds: waits.append(seconds))
+        monkeypatch.setattr("objstore.object.passes.audit.daemon.green.sleep", lambda seconds: waits.append(seconds))
         for name in ("a", "b", "c", "d"):
             put(engine, make_address(name), b"x" * 1000, etag="")
         audit(make_auditor(tmp_path, clock, bytes_per_second="1000", zero_byte_files_per_second="0"))

@@ -7,20 +7,20 @@ import time
 
 import pytest
 
-from objstore.cli import container_deleter
+from objstore.cli.tools import container_deleter
 from objstore.config.cluster import load_cluster
-from objstore.core.headers import environ_key
+from objstore.core.http.headers import environ_key
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING, PassReport
-from objstore.http.internal import InternalClient
-from objstore.http.response import Response
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.http.wsgi.response import Response
 from objstore.object.app import app_factory as object_factory
-from objstore.object.passes.expire import ObjectExpirer
-from objstore.object.passes.expire_settings import ObjectExpirerSettings
-from objstore.object.passes.expire_together import TogetherExpirer
+from objstore.object.passes.expire.batch import TogetherExpirer
+from objstore.object.passes.expire.daemon import ObjectExpirer
+from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.queue_rows import QueueRows, direct_client
-from objstore.ring.fileformat import load
+from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock

@@ -2,8 +2,8 @@
 
 import pytest
 
-from objstore.object.passes.expire_plan import Verdict, delete_verdict, look_verdict
-from objstore.object.passes.expire_settings import delays_of
+from objstore.object.passes.expire.plan import Verdict, delete_verdict, look_verdict
+from objstore.object.passes.expire.settings import delays_of
 from objstore.wire.expiry_queue import Task
 from tests.support.objects import ts
 

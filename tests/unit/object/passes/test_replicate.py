@@ -1,4 +1,4 @@
-"""object/passes/replicate.py over real object servers on loopback, in-band."""
+"""object/passes/replicate/daemon.py over real object servers on loopback, in-band."""
 
 import os
 from typing import ClassVar
@@ -6,12 +6,12 @@ from typing import ClassVar
 import pytest
 
 from objstore.daemon.pass_ import EVERYTHING, PassReport, Scope
-from objstore.object.passes.deliver import Small
-from objstore.replication.rsync_push import Pushed, RsyncPush
+from objstore.object.passes.replicate.transfer import Small
+from objstore.replication.objects.rsync import Pushed, RsyncPush
 from objstore.ring.model import Ring, RingHeader
-from objstore.runtime.fs import Fs
-from objstore.storage.layout import DeviceLayout
-from objstore.storage.unreported import abandoned, boot_id, make_mark
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.outbox.intent_markers import abandoned, boot_id, make_mark
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 

@@ -1,4 +1,5 @@
-"""object/passes/replicate.py where nothing changes: what is not asked any more, and what is noticed all the same."""
+"""object/passes/replicate/daemon.py where nothing changes: what is not asked any more, and what is noticed all the
+same."""
 
 import os
 import shutil
@@ -7,15 +8,15 @@ from array import array
 import pytest
 
 from objstore.daemon.pass_ import PassReport
-from objstore.object import survey
-from objstore.object.passes.here import RingBook
+from objstore.object.passes.local_rings import RingBook
 from objstore.peers.failure import NodeFailure
-from objstore.ring.fileformat import save
+from objstore.replication.objects import digest_exchange
+from objstore.ring.formats.ring_file import save
 from objstore.ring.model import Ring
-from objstore.runtime import stamps
 from objstore.runtime.clock import SystemClock
-from objstore.wire import summaries
-from objstore.wire.stamps import CONTENT_TYPE, STAMP
+from objstore.runtime.disk import change_tokens
+from objstore.wire.replication import summaries
+from objstore.wire.replication.change_tokens import CONTENT_TYPE, STAMP
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 
@@ -26,7 +27,7 @@ NAMES = [f"/AUTH_r/c/{number}" for number in range(40)]
 @pytest.fixture(autouse=True)
 def settled(monkeypatch):
     """Each test would have to wait for a second after every change."""
-    monkeypatch.setattr(stamps, "SETTLED_S", 0.0)
+    monkeypatch.setattr(change_tokens, "SETTLED_S", 0.0)
 
 
 @pytest.fixture
@@ -73,7 +74,9 @@ def put_everywhere(copies):
 
 
 def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(monkeypatch, nodes, copies, replicators):
-    monkeypatch.setattr(survey, "PATIENCE_S", 60.0)  # On a busy machine the last partitions would be asked about alone.
+    monkeypatch.setattr(
+        digest_exchange, "PATIENCE_S", 60.0
+    )  # On a busy machine the last partitions would be asked about alone.
     put_everywhere(copies)
     for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing them has changed their stamps once more.
         nodes.seen.clear()
@@ -84,7 +87,7 @@ def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(monkeypa
 
 @pytest.mark.parametrize("patience_s", [60.0, -1.0], ids=["in time", "slow disks"])
 def test_of_many_that_have_changed_the_one_that_differs_is_mended(monkeypatch, nodes, copies, replicators, patience_s):
-    monkeypatch.setattr(survey, "PATIENCE_S", patience_s)
+    monkeypatch.setattr(digest_exchange, "PATIENCE_S", patience_s)
     put_everywhere(copies)
     first, *others = copies.primaries(NAME)
     copies.put(first, NAME, b"newer", RECENT + 5)

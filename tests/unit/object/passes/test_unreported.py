@@ -1,4 +1,4 @@
-"""object/passes/unreported.py, as the updater runs it, on a real disk: rows that a killed server never sent."""
+"""object/passes/update/unreported.py, as the updater runs it, on a real disk: rows that a killed server never sent."""
 
 import itertools
 import os
@@ -6,13 +6,13 @@ import os
 import pytest
 
 from objstore.core.policy import Policies, Policy
-from objstore.object.passes.update import ObjectUpdater
+from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.peers.container_rows import Answer
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.storage.layout import DeviceLayout
-from objstore.storage.pending import DeferredUpdate, decode
-from objstore.storage.unreported import MARGIN_NS, boot_id, make_mark
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.outbox.intent_markers import MARGIN_NS, boot_id, make_mark
+from objstore.storage.files.outbox.pending import DeferredUpdate, decode
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, put, ts
 from tests.support.passes import make_runner

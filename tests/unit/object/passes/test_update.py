@@ -1,4 +1,4 @@
-"""object/passes/update.py on a real disk, over scripted container servers."""
+"""object/passes/update/daemon.py on a real disk, over scripted container servers."""
 
 import json
 import os
@@ -7,13 +7,13 @@ import pytest
 
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.pass_ import EVERYTHING, Scope
-from objstore.object.passes.update import EMPTY_AGE_S, Limits, ObjectUpdater
+from objstore.object.passes.update.daemon import EMPTY_AGE_S, Limits, ObjectUpdater
 from objstore.peers.container_rows import Answer
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.storage import pending
-from objstore.storage.layout import DeviceLayout
-from objstore.storage.pending import DeferredUpdate, decode
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.outbox import pending
+from objstore.storage.files.outbox.pending import DeferredUpdate, decode
 from objstore.wire.container_update import Redirect
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, ts

@@ -1,10 +1,10 @@
 import pytest
 
-from objstore.object.delivery import MAX_ROWS
-from objstore.object.passes.oldest import OldestPending
-from objstore.object.passes.update_plan import Verdict, groups, row_for_many, verdict
-from objstore.storage.pending import DeferredUpdate
-from objstore.storage.pending_walk import Waiting
+from objstore.object.passes.update.oldest import OldestPending
+from objstore.object.passes.update.plan import Verdict, groups, row_for_many, verdict
+from objstore.object.updates.delivery import MAX_ROWS
+from objstore.storage.files.outbox.pending import DeferredUpdate
+from objstore.storage.files.outbox.pending_scan import Waiting
 from objstore.wire.container_update import Redirect
 from tests.support.objects import ts
 

@@ -12,16 +12,16 @@ from urllib.parse import unquote
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.object.passes.update import ObjectUpdater
+from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.peers.container_rows import ContainerRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.devices import Devices
-from objstore.runtime.fs import Fs
-from objstore.storage import pending
-from objstore.storage.layout import DeviceLayout
-from objstore.storage.pending import DeferredUpdate
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.outbox import pending
+from objstore.storage.files.outbox.pending import DeferredUpdate
 from tests.replay.wire.sink import Sink
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.passes import make_runner

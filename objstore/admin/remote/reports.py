@@ -1,0 +1,59 @@
+"""The reports of a remote cluster, fetched from its console's API.
+
+They have the same JSON form as the local reports.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from objstore.admin.remote.client import Console, texts
+from objstore.cluster.strict_json import Fields
+
+_LIST_MAX = 100_000
+
+
+def remote_ring_status(console: Console) -> dict[str, Any]:
+    """Returns the remote equivalent of ring_status()."""
+
+    def read(response: Fields) -> dict[str, Any]:
+        found = response.plain()
+        rings = [
+            {name: value for name, value in ring.plain().items() if name != "shares"}
+            for ring in response.objects("rings", _LIST_MAX)
+        ]
+        return {
+            "version": found["version"],
+            "rings": rings,
+            "notes": texts(response, "notes"),
+            "nodes": [node.plain() for node in response.objects("nodes", _LIST_MAX)],
+            "steps": response.text("steps", _LIST_MAX),
+        }
+
+    return console.ask(read, "GET", "rings")
+
+
+def remote_node_status(console: Console) -> dict[str, Any]:
+    """Returns status_json() for the console's own directory."""
+    return console.ask(Fields.plain, "GET", "processes")
+
+
+def remote_cluster_report(console: Console) -> dict[str, Any]:
+    """Returns the remote equivalent of cluster_report()."""
+    return console.ask(
+        lambda response: {name: value for name, value in response.plain().items() if name in _REPORTED},
+        "GET",
+        "cluster",
+    )
+
+
+def remote_day(console: Console, step: int) -> tuple[list[dict[str, Any]], list[str]]:
+    """Returns the time spans as cluster_day() does, and messages about the nodes whose requests are not included."""
+
+    def read(response: Fields) -> tuple[list[dict[str, Any]], list[str]]:
+        return [span.plain() for span in response.objects("spans", _LIST_MAX)], texts(response, "notes")
+
+    return console.ask(read, "GET", "requests", str(step))
+
+
+_REPORTED = ("verdict", "reasons", "consistency", "nodes")

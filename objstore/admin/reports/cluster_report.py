@@ -1,0 +1,145 @@
+"""The status of a whole cluster as JSON values, merged from every node's node_report() into one health result."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.admin.fan_out import Answers, ask_others
+from objstore.admin.reports.node_report import node_report, shown_reason
+from objstore.admin.rings import Rings
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import Facts, Reason, Verdict, reasons, verdict
+from objstore.cluster.state.members import NODES_MAX
+from objstore.cluster.status.collect import copies_left
+from objstore.cluster.status.consistency import consistency
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+
+ANSWER_S = 4.0
+"""The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
+_LIST_MAX = 10_000
+_TEXT_MAX = 4096
+_CLUSTER_WIDE = ("copies", "ring")
+"""The kinds of reason that concern the whole cluster, and that every node therefore reports."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Finding:
+    """A reason with its suggested fix. `machine` names the node on which to run the fix, or is "" for this node."""
+
+    reason: Reason
+    step: str
+    machine: str = ""
+
+
+def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
+    """Returns a report with the keys `verdict`, `reasons`, `consistency` and `nodes`.
+
+    An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
+    RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
+    """
+    here = node_report(directory)
+    others: Answers[Fields] = Answers()
+    with contextlib.suppress(DomainError):  # The local reasons already explain why the other nodes are unknown.
+        others = ask_others(directory, lambda client, node: checked(client.report(node, "status")), ANSWER_S)
+    return put_together(directory, here, others)
+
+
+def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: Answers[Fields]) -> dict[str, Any]:
+    """Builds the result of cluster_report() from the local report `mine` and the validated reports of the other
+    nodes."""
+    here = Fields(mine, "status")
+    found = list(_reasons(here))
+    if others.good:
+        found = [finding for finding in found if finding.reason.what != "copies"]
+        found += _missing_copies(directory, [here, *others.good.values()])
+    for machine, report in others.good.items():
+        found += [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
+    found += [
+        _finding_here(
+            Reason(Verdict.DEGRADED, "unknown", name, f"node {name} did not report its status: {problem}"), directory
+        )
+        for name, problem in others.problems.items()
+        if not any(finding.reason.what == "unknown" and finding.reason.node == name for finding in found)
+    ]
+    found.sort(key=lambda finding: finding.reason.severity is not Verdict.DATA_AT_RISK)
+    unresponsive = [
+        {"name": name, "state": "silent", "problem": problem, "drives": [], "daemons": []}
+        for name, problem in others.problems.items()
+    ]
+    nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
+    return {
+        "verdict": verdict(finding.reason for finding in found).value,
+        "reasons": [_to_json(finding) for finding in found],
+        "consistency": consistency(directory, [finding.reason for finding in found]),
+        "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
+    }
+
+
+def checked(report: Fields) -> Fields:
+    """Validates the report of another node, which may run a different release. Raises BadFields."""
+    list(_reasons(report))
+    for node in report.objects("nodes", NODES_MAX):
+        node.text("name")
+        node.text("state")
+        for drive in node.objects("drives", _LIST_MAX):
+            drive.text("name")
+            drive.text("problem", _TEXT_MAX)
+            drive.number("size_bytes")
+            drive.number("free_bytes")
+            drive.number("leaving")
+        node.objects("daemons", _LIST_MAX)
+    list(_lost(report))
+    return report
+
+
+def _reasons(report: Fields, machine: str = "") -> Iterator[_Finding]:
+    for each in report.objects("reasons", _LIST_MAX):
+        try:
+            severity = Verdict(each.text("severity"))
+        except ValueError:
+            raise BadFields(f"reasons: severity: expected one of {', '.join(Verdict)}") from None
+        reason = Reason(severity, each.text("what"), each.text("node"), each.text("text", _TEXT_MAX))
+        yield _Finding(reason, each.text("step", _TEXT_MAX), machine)
+
+
+def _is_its_own(reason: Reason, report: Fields) -> bool:
+    """Returns whether a reason concerns the reporting node itself, as opposed to second-hand information about
+    others."""
+    if reason.what == "unknown":
+        return reason.node in {node.text("name") for node in report.objects("nodes", NODES_MAX)}
+    return reason.what not in _CLUSTER_WIDE
+
+
+def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> Iterator[_Finding]:
+    """Counts missing replicas across all reports, because no single node sees the losses on the others."""
+    lost = {each for report in reports for each in _lost(report)}
+    # Problems with the rings are already among the reasons.
+    with contextlib.suppress(DomainError, ConfigError, OSError):
+        copies = tuple(copies_left(Rings(directory).rings, lost))
+        yield from (_finding_here(reason, directory) for reason in reasons(Facts(copies=copies), 0))
+
+
+def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
+    for each in report.objects("lost", _LIST_MAX):
+        yield (each.text("ip"), each.number("port")), each.text("drive")
+
+
+def _finding_here(reason: Reason, directory: ClusterDirectory) -> _Finding:
+    return _Finding(reason, shown_reason(reason, str(directory.root))["step"])
+
+
+def _to_json(finding: _Finding) -> dict[str, str]:
+    reason = finding.reason
+    return {
+        "severity": reason.severity.value,
+        "what": reason.what,
+        "node": reason.node,
+        "text": reason.text,
+        "step": finding.step,
+        "machine": finding.machine,
+    }

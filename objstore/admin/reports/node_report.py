@@ -1,0 +1,151 @@
+"""The status of the nodes in one directory as JSON values: problems with suggested fixes, drives and daemons.
+
+The browser console displays this report, and the agent sends it to the consoles of other nodes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from objstore.admin.reports.moves import Drive, left_to_move
+from objstore.admin.rings import Rings
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import DiskFact, Reason
+from objstore.cluster.local.servers import recon_directories
+from objstore.cluster.status.report import Status, cluster_status
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+from objstore.daemon import recon
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.process import control
+
+STEPS = {
+    "copies": "Restore the unresponsive nodes and drives, or replace the drive: objstore drive replace --help",
+    "node": "objstore node start {directory} {node}",
+    "process": "Check the logs in {directory}/log to see why the process exits.",
+    "disk": "Mount the drive again, or replace it: objstore drive replace --help",
+    "empty": "Check that the correct drive is mounted. Replication will fill it.",
+    "votes": "Keep the other nodes running until the backfill has finished.",
+    "near-full": "Add a drive: objstore drive add --help",
+    "full": "Add a drive: objstore drive add --help",
+    "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
+    "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
+    "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
+    "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
+    "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
+    "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
+    "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
+    "ring": "Copy the current ring file to that node.",
+    "unknown": "objstore doctor {directory}",
+}
+"""The suggested fix for each kind of reason (HealthProblem.what)."""
+MOVES_S = 1.0
+"""The deadline for listing the partitions of all drives, so that a stalled drive does not block the rest of the
+report."""
+
+
+def node_report(directory: ClusterDirectory) -> dict[str, Any]:
+    """Returns a report with the keys `reasons`, `nodes` and `lost`, which lists the unavailable drives.
+
+    Raises control.NotRunning.
+    """
+    status = cluster_status(directory, control.ask(directory.run, {"do": "status"}))
+    moves = within({"": lambda: _leaving(directory)}, MOVES_S)
+    return report(str(directory.root), status, moves.get("", {}), _errors(directory))
+
+
+def _errors(directory: ClusterDirectory) -> dict[Drive, int]:
+    """Returns each drive's error count from the kernel log, on nodes where objstore-drive-audit runs."""
+    found: dict[Drive, int] = {}
+    for node, path in recon_directories(directory).items():
+        with contextlib.suppress(OSError):
+            known = recon.drive_errors(recon.read(recon.recon_file(path, "drive"))) or {}
+            found |= {(node, drive): count for drive, count in known.items()}
+    return found
+
+
+def _leaving(directory: ClusterDirectory) -> Mapping[Drive, int]:
+    try:
+        return left_to_move(Rings(directory))
+    except (DomainError, ConfigError, OSError):
+        return {}  # Problems with the rings and the configuration are already among the reasons.
+
+
+def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors: Mapping[Drive, int]) -> dict[str, Any]:
+    """Builds the report from collected state.
+
+    directory: The cluster's directory, which is used in the suggested commands.
+    leaving: The number of partitions that must move off each drive.
+    errors: The error counts of the drives that have errors.
+    """
+    states: dict[str, list[str]] = {}
+    for row in status.supervisor["processes"]:
+        if row["node"] != "-":
+            states.setdefault(row["node"], []).append(row["state"])
+    return {
+        "reasons": [shown_reason(reason, directory) for reason in status.reasons],
+        "nodes": [
+            {
+                "name": name,
+                "state": _state(states[name]),
+                "drives": _drives(name, status.facts.disks, leaving, errors),
+                "daemons": [_daemon(row) for row in status.daemons if row["node"] == name],
+            }
+            for name in states
+        ],
+        "lost": [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(status.facts.lost)],
+    }
+
+
+def shown_reason(reason: Reason, directory: str) -> dict[str, str]:
+    step = STEPS[reason.what].format(directory=shlex.quote(directory), node=reason.node)
+    return {
+        "severity": reason.severity.value,
+        "what": reason.what,
+        "node": reason.node,
+        "text": reason.text,
+        "step": step,
+    }
+
+
+def _state(states: list[str]) -> str:
+    """Returns the state that all processes share, such as "ready" or "held" (stopped on purpose), or "partly ready"."""
+    known = set(states) - {"draining"}
+    return known.pop() if len(known) == 1 else "partly ready"
+
+
+def _drives(
+    node: str, disks: Iterable[DiskFact], leaving: Mapping[Drive, int], errors: Mapping[Drive, int]
+) -> list[dict[str, Any]]:
+    return [
+        {
+            "name": disk.device,
+            "problem": disk.problem,
+            "size_bytes": disk.size,
+            "free_bytes": disk.avail,
+            "partitions": disk.partitions,
+            "quarantined": disk.quarantined,
+            "errors": errors.get((node, disk.device), 0),
+            "leaving": leaving.get((node, disk.device), 0),
+            "is_drained": disk.is_drained,
+        }
+        for disk in disks
+        if disk.node == node
+    ]
+
+
+def _daemon(row: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the start, duration and failures of a daemon's last pass.
+
+    A row from another release may lack some fields.
+    """
+    return {
+        "name": row["daemon"],
+        "state": row.get("state"),
+        "began_s": row.get("started"),
+        "took_s": row.get("elapsed"),
+        "failures": row.get("failures"),
+    }

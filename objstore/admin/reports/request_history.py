@@ -1,0 +1,78 @@
+"""The client requests of the last 24 hours as JSON values, for the proxy of one directory or for all proxies."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.http.telemetry.request_history import MINUTES, Minute, Span, read, together
+
+STEP = 5
+"""The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
+ANSWER_S = 4.0
+"""The deadline for all other nodes together."""
+_SLOW = 0.99
+
+
+def request_day(directory: ClusterDirectory, now_s: float, step: int) -> list[dict[str, Any]]:
+    """Returns the local proxy's spans, oldest first. The list is empty until the first minute has ended.
+
+    step: The minutes per span, which must divide a day evenly.
+    Raises OSError.
+    """
+    assert MINUTES % step == 0
+    return [_to_json(span) for span in read(directory.request_history, now_s, step)]
+
+
+def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[list[dict[str, Any]], dict[str, str]]:
+    """Returns the combined spans of all nodes, and the reason for each node that is not included.
+
+    Raises OSError, or DomainError if the other nodes cannot be determined.
+    """
+    # This import is deferred, because it loads the whole agent protocol.
+    from objstore.admin.fan_out import ask_others
+
+    others = ask_others(directory, lambda client, node: _spans_of(client.report(node, "requests")), ANSWER_S)
+    days = [read(directory.request_history, now_s, STEP), *others.good.values()]
+    return [_to_json(span) for span in together(days, now_s, step)], others.problems
+
+
+def day_report(directory: ClusterDirectory) -> dict[str, Any]:
+    """Returns the report that this node sends to other nodes."""
+    spans = read(directory.request_history, time.time(), STEP)
+    return {"spans": [[span.began_s, span.minutes, *span.total.numbers] for span in spans if span.minutes]}
+
+
+def _spans_of(response: Fields) -> list[Span]:
+    """Parses the result of day_report(). Raises BadFields."""
+    spans = response.plain().get("spans")
+    try:
+        return [
+            # Adding to an empty Minute raises an error if the number of counters differs.
+            Span(int(began_s), int(minutes), Minute() + Minute.of([float(number) for number in numbers]))
+            for began_s, minutes, *numbers in spans or ()
+        ]
+    except (TypeError, ValueError):
+        raise BadFields("requests: expected time spans with counters; the node may run a different release") from None
+
+
+def _to_json(span: Span) -> dict[str, Any]:
+    """Returns a span as JSON values.
+
+    minutes: The number of minutes for which there is data.
+    median_s, slow_s: The p50 and p99 latencies, or None if there were no requests.
+    """
+    total = span.total
+    return {
+        "began_s": span.began_s,
+        "minutes": span.minutes,
+        "requests": int(total.requests),
+        "refused": int(total.refused),
+        "failed": int(total.failed),
+        "received_bytes": int(total.received_bytes),
+        "sent_bytes": int(total.sent_bytes),
+        "median_s": total.duration_s(0.5),
+        "slow_s": total.duration_s(_SLOW),
+    }

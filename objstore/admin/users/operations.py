@@ -1,0 +1,207 @@
+"""Changes to a cluster's users and access keys, which are applied locally, journaled and sent to all other nodes.
+
+Each method that makes a change returns messages about the nodes that did not receive it. The list is empty on success.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from dataclasses import dataclass
+from typing import Protocol
+
+from objstore.admin import journal
+from objstore.admin.users import token_keys
+from objstore.admin.users.access_key_file import AccessKeyFile
+from objstore.admin.users.propagation import tell_keys, tell_other_nodes
+from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
+from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.directory import ClusterDirectory
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.middleware.auth.tempauth.users import User
+from objstore.runtime.disk.fs import Fs
+
+_KEY_BYTES = 18
+
+
+def new_key() -> str:
+    """Generates a random key for a user."""
+    return secrets.token_urlsafe(_KEY_BYTES)
+
+
+class AnyUsers(Protocol):
+    """The user operations of a local directory (LocalUsers) or of a remote cluster (RemoteUsers).
+
+    where: The argument with which commands name the cluster.
+    can_reveal_keys: Whether key() and secret() can return existing keys.
+    """
+
+    @property
+    def where(self) -> str: ...
+
+    @property
+    def tells_keys(self) -> bool: ...
+
+    def all(self) -> list[User]: ...
+
+    def access_keys(self) -> list[KeyPair]:
+        """Returns the access keys, including expired ones but not revoked ones."""
+        ...
+
+    def find(self, account: str, name: str) -> User:
+        """Returns a user. Raises UserError if there is no such user."""
+        ...
+
+    def key(self, account: str, name: str) -> str: ...
+
+    def secret(self, key_id: str) -> str: ...
+
+    def add(self, user: NewUser) -> list[str]: ...
+
+    def change_key(self, account: str, name: str, key: str) -> list[str]:
+        """Changes a user's key, which invalidates the user's tokens."""
+        ...
+
+    def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> list[str]: ...
+
+    def remove(self, account: str, name: str) -> list[str]:
+        """Removes a user and revokes all of the user's access keys."""
+        ...
+
+    def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
+        """Creates an access key. Raises ValueError if the name is invalid.
+
+        until_s: The expiry time in Unix seconds, or None for no expiry.
+        """
+        ...
+
+    def revoke_access_key(self, key_id: str) -> list[str]: ...
+
+    def push(self, account: str, name: str) -> list[str]:
+        """Sends a user to the other nodes again."""
+        ...
+
+    def rotate_tokens(self, *, drop_old: bool) -> list[str]:
+        """Switches to a new key for encrypting tokens. With drop_old, existing tokens become invalid."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Users:
+    """The user operations of a local directory. `author` is recorded in the journal.
+
+    Every method may raise UserError, ConfigError, LockTimeout or OSError.
+    """
+
+    directory: ClusterDirectory
+    author: str
+
+    @property
+    def where(self) -> str:
+        return str(self.directory.root)
+
+    @property
+    def tells_keys(self) -> bool:
+        return True
+
+    def all(self) -> list[User]:
+        return self._users().users()
+
+    def access_keys(self) -> list[KeyPair]:
+        return self._keys().pairs()
+
+    def find(self, account: str, name: str) -> User:
+        return self._users().find(account, name)
+
+    def key(self, account: str, name: str) -> str:
+        return self.find(account, name).key
+
+    def secret(self, key_id: str) -> str:
+        return self._keys().find(key_id).secret
+
+    def add(self, user: NewUser) -> list[str]:
+        with locked(self.directory):
+            self._users().add(user)
+        return self._changed(user.account, user.name, "add", *group_words(user.groups))
+
+    def change_key(self, account: str, name: str, key: str) -> list[str]:
+        with locked(self.directory):
+            self._users().change_key(account, name, key)
+        return self._changed(account, name, "passwd")
+
+    def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> list[str]:
+        with locked(self.directory):
+            self._users().change_groups(account, name, groups)
+        return self._changed(account, name, "groups", *group_words(groups))
+
+    def remove(self, account: str, name: str) -> list[str]:
+        """Removes a user.
+
+        In a multi-machine cluster the user need not exist here, since another node may have missed a removal.
+        """
+        with locked(self.directory):
+            self._keys().revoke_all(f"{account}:{name}")
+            users = self._users()
+            (users.discard if is_of_several(self.directory) else users.remove)(account, name)
+        return self._changed(account, name, "remove")
+
+    def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
+        pair = KeyPair.make(identity, until_s, name)
+        if until_s is not None and until_s <= time.time():
+            raise UserError("the expiry time of an access key must be in the future")
+        with locked(self.directory):
+            keys = self._keys()
+            keys.check_user(identity)
+            keys.put(pair)
+        words = [*(["--name", name] if name else []), *(["--expires", pair.until] if pair.until else [])]
+        journal.note(self.directory, self.author, "user", "add-key", identity, *words)
+        return pair, tell_keys(self.directory, [pair])
+
+    def revoke_access_key(self, key_id: str) -> list[str]:
+        with locked(self.directory):
+            keys = self._keys()
+            pair = keys.find(key_id).revoked()
+            keys.put(pair)
+        journal.note(self.directory, self.author, "user", "revoke-key", key_id)
+        return tell_keys(self.directory, [pair])
+
+    def push(self, account: str, name: str) -> list[str]:
+        """Sends a user to the other nodes again.
+
+        Raises UserError if the name has neither a user nor access keys here.
+        """
+        identity, keys = f"{account}:{name}", self._keys()
+        pairs, missed = keys.lines(identity), list[str]()
+        if keys.has_user(identity) or not pairs:
+            self._users().find(account, name)
+            missed = tell_other_nodes(self.directory, account, name)
+        return list(dict.fromkeys([*missed, *tell_keys(self.directory, pairs)]))
+
+    def rotate_tokens(self, *, drop_old: bool) -> list[str]:
+        return token_keys.rotate(self.directory, self.author, drop_old=drop_old)
+
+    def _changed(self, account: str, name: str, action: str, *words: str) -> list[str]:
+        journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
+        return tell_other_nodes(self.directory, account, name)
+
+    def _users(self) -> UserFile:
+        return UserFile.open(self.directory.proxy_conf, Fs())
+
+    def _keys(self) -> AccessKeyFile:
+        return AccessKeyFile.open(self.directory, Fs())
+
+
+def group_words(groups: tuple[str, ...]) -> list[str]:
+    """Returns the groups as options of `objstore user`."""
+    return [word for group in groups for word in ("--group", group)] or ["--no-groups"]
+
+
+def access_key_facts(pair: KeyPair) -> dict[str, str | bool | None]:
+    """Returns an access key as JSON values. The secret is omitted, because others may read what scripts store."""
+    return {
+        "id": pair.id,
+        "user": pair.identity,
+        "name": pair.name,
+        "until": pair.until or None,
+        "is_valid": pair.is_valid(time.time()),
+    }

@@ -1,0 +1,87 @@
+"""Propagation of users and access keys to the other nodes, because each node's proxy has its own file.
+
+Changes are sent line by line, so other lines in a node's file are not affected. There is no automatic retry. A node
+that was down is reported, and the operator sends the change again with `objstore user push`, or repeats a removal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from objstore.admin.fan_out import ask_others
+from objstore.admin.users.access_key_file import AccessKeyFile
+from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
+from objstore.cluster.agent.client import HolderClient
+from objstore.cluster.agent.rpc import ACCESS_KEYS_MAX, ASK_S, AccessKeyLine, UserLine
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.state.members import Member
+from objstore.config.errors import ConfigError
+from objstore.core.errors import BadRequest, DomainError
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.runtime.disk.fs import Fs
+
+
+def change_here(directory: ClusterDirectory, line: UserLine) -> None:
+    """Applies a user change from another node to the local file. Raises BadRequest."""
+    try:
+        with locked(directory):
+            if line.value is None:
+                AccessKeyFile.open(directory, Fs()).revoke_all(f"{line.account}:{line.user}")
+                UserFile.open(directory.proxy_conf, Fs()).discard(line.account, line.user)
+                return
+            key, *groups = line.value.split() or [""]
+            UserFile.open(directory.proxy_conf, Fs()).put(NewUser(line.account, line.user, key, tuple(groups)))
+    except UserError as error:
+        raise BadRequest(str(error)) from None
+    except ConfigError as error:
+        raise BadRequest(str(error.problems[0])) from None
+
+
+def put_keys_here(directory: ClusterDirectory, lines: Sequence[AccessKeyLine]) -> None:
+    """Applies access keys from another node to the local file. Raises BadRequest."""
+    try:
+        pairs = [KeyPair.parse(line.option, line.value) for line in lines]
+        with locked(directory):
+            file = AccessKeyFile.open(directory, Fs())
+            for pair in pairs:
+                file.put(pair)
+    except (UserError, ValueError) as error:
+        raise BadRequest(str(error)) from None
+    except ConfigError as error:
+        raise BadRequest(str(error.problems[0])) from None
+
+
+def tell_other_nodes(directory: ClusterDirectory, account: str, name: str) -> list[str]:
+    """Sends a user's current line, or the user's removal, to all other nodes.
+
+    Returns messages about the nodes that did not receive it and how to retry. The list is empty on success.
+    """
+    line = UserLine(account, name, UserFile.open(directory.proxy_conf, Fs()).line(account, name))
+    action = "remove" if line.value is None else "push"
+    retry_command = f"objstore user {action} {directory.root} {account}:{name}"
+    return _send_to_all(directory, lambda client, node: client.change_user(node, line), retry_command)
+
+
+def tell_keys(directory: ClusterDirectory, pairs: Sequence[KeyPair]) -> list[str]:
+    """Sends access keys of one user to all other nodes. The result is as for propagate_user()."""
+    if not pairs:
+        return []
+    lines = [AccessKeyLine(pair.option, pair.value) for pair in pairs]
+
+    def send(client: HolderClient, node: Member) -> None:
+        for start in range(0, len(lines), ACCESS_KEYS_MAX):
+            client.put_access_keys(node, lines[start : start + ACCESS_KEYS_MAX])
+
+    return _send_to_all(directory, send, f"objstore user push {directory.root} {pairs[0].identity}")
+
+
+def _send_to_all(
+    directory: ClusterDirectory, send: Callable[[HolderClient, Member], None], retry_command: str
+) -> list[str]:
+    """Calls `send` for every other node. `retry_command` is the command that repeats the change."""
+    try:
+        problems = ask_others(directory, send, 2 * ASK_S).problems
+    except DomainError as error:
+        return [f"the change was made on this node only: {error}"]
+    missed = [f"{name} did not receive the change: {problem}" for name, problem in problems.items()]
+    return [*missed, f"when the node is back, run: {retry_command}"] if missed else []

@@ -1,0 +1,109 @@
+"""Access keys: pairs of an id and a secret, with which clients sign requests instead of presenting a token.
+
+An auth filter that has access keys exposes them as its attribute `access_keys`. An outer filter that verifies
+signatures has a method take_access_keys(). config/loader.py connects the two while it builds the pipeline.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+from urllib.parse import unquote
+
+from objstore.authz.policy.document import Policy
+from objstore.core.errors import DomainError
+from objstore.http.wsgi.environ import Environ
+
+_SIGNATURE_PARAMETERS = frozenset({"X-Amz-Signature", "X-Amz-Algorithm", "AWSAccessKeyId"})
+
+
+class UsersAway(DomainError):
+    """The service that holds the users is not responding, so the lookup has no result."""
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """The scope of temporary credentials.
+
+    began_s, until_s: The period of validity, in seconds since 1970.
+    name: The session name, or '' if the client gave none.
+    policy: The session policy, which narrows the user's permissions. None leaves them unchanged.
+    """
+
+    began_s: int
+    until_s: int
+    name: str = ""
+    policy: Policy | None = None
+
+
+Identify = Callable[[Environ], None]
+"""Makes the auth filter treat a request as a particular user's, whatever other credentials it carries."""
+
+
+@dataclass(frozen=True, slots=True)
+class AccessKey:
+    """An access key and the user that it belongs to.
+
+    account: The Swift account whose containers are this user's buckets.
+    owner: The name of that account in ACLs.
+    user: The name of the user in ACLs, account:user.
+    session_key: Returns the 32 bytes from which this key's temporary credentials are derived. They are the same on all
+    proxies and change with the key. None if the key cannot have temporary credentials.
+    session: The session, if this is a temporary key.
+    """
+
+    id: str
+    secret: str = field(repr=False)
+    account: str
+    owner: str
+    user: str
+    identify: Identify
+    session_key: Callable[[], bytes] | None = None
+    session: Session | None = None
+    has_account: Callable[[str], bool] = field(default=lambda _: True, compare=False)
+    """Returns whether the auth filter may have users in an account or group, given its name in ACLs."""
+
+
+class AccessKeys(Protocol):
+    def find(self, key_id: str) -> AccessKey | None:
+        """Returns the key with this id (text) under the current configuration, or None if this filter has none.
+
+        Raises UserDirectoryUnavailable.
+        """
+
+    def named(self, user: str) -> Identify | None:
+        """Returns the Identify of an account:user, or None if this filter has no such user.
+
+        Raises UserDirectoryUnavailable.
+        """
+
+
+class SeveralAccessKeys:
+    """The access keys of all auth filters in a pipeline."""
+
+    def __init__(self, sources: Sequence[AccessKeys] = ()) -> None:
+        self._sources = tuple(sources)
+
+    def find(self, key_id: str) -> AccessKey | None:
+        for source in self._sources:
+            found = source.find(key_id)
+            if found is not None:
+                return found
+        return None
+
+    def named(self, user: str) -> Identify | None:
+        return next((found for source in self._sources if (found := source.named(user)) is not None), None)
+
+    def __bool__(self) -> bool:
+        """Returns whether any auth filter offers access keys."""
+        return bool(self._sources)
+
+
+def is_signed(environ: Environ) -> bool:
+    """Returns whether a request carries an S3 signature, valid or not. This runs for requests of both APIs."""
+    authorization = environ.get("HTTP_AUTHORIZATION")
+    if authorization is not None and authorization.startswith(("AWS4-", "AWS ")):
+        return True
+    query: str = environ.get("QUERY_STRING", "")
+    return query != "" and any(unquote(item.partition("=")[0]) in _SIGNATURE_PARAMETERS for item in query.split("&"))

@@ -1,0 +1,116 @@
+"""The authorization check, which the proxy and filters run once they know the container's ACL.
+
+An auth filter puts its AUTHORIZE callback into the environ. As in Swift, a pipeline without one allows every request. A
+request that an earlier filter has authorized is not passed to the callback. If a container has S3 access settings, such
+as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py).
+"""
+
+from __future__ import annotations
+
+from objstore.authz import evaluation as bucket_rules
+from objstore.authz.access_keys import Session
+from objstore.authz.bucket_access import BucketAccess, bucket_access
+from objstore.authz.operation import S3Request
+from objstore.authz.policy.actions import BY_LISTS
+from objstore.authz.request_parser import visible_container
+from objstore.authz.swift_acl import ContainerAcl, parse
+from objstore.core.errors import InvalidName
+from objstore.core.info import ContainerInfo
+from objstore.core.names import text_of
+from objstore.http.wsgi.environ import (
+    ACL,
+    AUTHORIZE,
+    AUTHORIZE_OVERRIDE,
+    INFO,
+    OWNER,
+    S3_REQUEST,
+    SESSION,
+    SOURCE,
+    Environ,
+    InfoService,
+    client_path_of,
+)
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+
+
+def denial(request: Request, acl: str | None = None, info: ContainerInfo | None = None) -> Response | None:
+    """Returns a response that refuses the request, or None if the request is allowed.
+
+    acl: The container's read or write ACL, whichever the request needs.
+    info: The container's information if the caller has it. Otherwise it is looked up.
+    """
+    environ = request.environ
+    authorize = environ.get(AUTHORIZE)
+    if authorize is None:
+        return None
+    is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
+    if is_preauthorized and (SOURCE in environ or not bucket_rules.is_by_owners_key(environ)):
+        return None
+    session: Session | None = environ.get(SESSION)
+    if session is not None and session.policy is not None:
+        refused = bucket_rules.denial_by_session(request, session.policy)
+        if refused is not None:
+            return refused
+    access = _access_settings(environ, info)
+    if access is not None:
+        evaluation = bucket_rules.Evaluation(request, access)
+        # A temporary URL has the rights of the account's owner, except for what the policy denies.
+        return evaluation.denial_by_policy() if is_preauthorized else evaluation.denial(authorize, acl)
+    if is_preauthorized:
+        return None
+    environ[ACL] = acl
+    response: Response | None = authorize(request)
+    return response
+
+
+def side_effect_denial(request: Request, acl: str | None) -> Response | None:
+    """Authorizes a side effect that is part of another request in the Swift API, but has its own action in S3.
+
+    The request describes the side effect. Containers without S3 access settings keep the Swift API's rule.
+    """
+    return None if _access_settings(request.environ, None) is None else denial(request, acl)
+
+
+def policy_denial(request: Request) -> Response | None:
+    """Refuses an action that the system is about to take for a client, if the bucket's policy denies it to that
+    client."""
+    access = _access_settings(request.environ, None) if AUTHORIZE in request.environ else None
+    return None if access is None else bucket_rules.Evaluation(request, access).denial_by_policy()
+
+
+_NO_SETTINGS = BucketAccess()
+
+
+def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAccess | None:
+    """Returns the S3 access settings that apply to a request besides its Swift permissions. Most requests have none."""
+    path = client_path_of(environ)
+    if path is None or path.account is None or path.container is None:
+        return None
+    bucket = visible_container(path.container)
+    if info is None or bucket is not path.container:
+        infos: InfoService | None = environ.get(INFO)
+        info = None if infos is None else infos.container(environ, path.account, bucket)
+    access = None if info is None else bucket_access(info.sysmeta, bucket)
+    if access is None:
+        s3_request: S3Request | None = environ.get(S3_REQUEST)
+        # An S3 request can have an action that Swift ACLs do not cover, such as reading the policy.
+        return None if s3_request is None or s3_request.action in BY_LISTS else _NO_SETTINGS
+    return access
+
+
+def is_owner(request: Request) -> bool:
+    """Returns whether the user may see and set the owner-only headers. The result is valid after denial() has run.
+
+    Without an auth filter, every user may.
+    """
+    return AUTHORIZE not in request.environ or bool(request.environ.get(OWNER))
+
+
+def container_acl(environ: Environ) -> ContainerAcl:
+    """Returns the container ACL that an auth filter must apply. An entry that is not UTF-8 matches no user."""
+    value = environ.get(ACL)
+    try:
+        return parse(value if value is None else text_of(value))
+    except InvalidName:
+        return parse(value)

@@ -1,0 +1,136 @@
+"""The values that a request has for the condition keys of policies (authz/policy/condition_keys.py).
+
+Keys about the caller and the connection have the values that AWS gives them on a direct call. Keys about the operation
+come from the parsed Operation, and only for the actions that have them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from objstore.authz.access_keys import Session
+from objstore.authz.operation import NULL_VERSION_MARK, S3Request, Values
+from objstore.authz.policy.condition_keys import EXISTING_TAG, applies_to
+from objstore.authz.policy.document import ANONYMOUS
+from objstore.authz.s3_acl import arn_of
+from objstore.core.object_tags import stored_tags
+from objstore.http.wsgi.environ import REGION, S3_REQUEST, SESSION, Environ
+
+_DEFAULT_REGION = "us-east-1"
+
+
+@dataclass(frozen=True, slots=True)
+class ConditionValues:
+    """The condition values of one request.
+
+    names: the caller's names (evaluation.names_of); empty for an anonymous client.
+    owner: the account that owns the bucket, as policies name it.
+    of_operation: Operation.values.
+    stored: returns the stored headers of the object.
+    """
+
+    environ: Environ
+    names: Sequence[str]
+    owner: str
+    of_operation: Values
+    stored: Callable[[], Mapping[str, str]]
+
+    def __call__(self, action: str, key: str) -> Sequence[str]:
+        """Returns the values of a key. With the action bound, this method is a ConditionLookup."""
+        read = _READERS.get(key)
+        if read is not None:
+            value = read(self)
+            return () if value is None else (value,)
+        if not applies_to(key, action):
+            return ()
+        if key.startswith(EXISTING_TAG):
+            # Condition keys ignore case and the keys of tags do not, so every tag that could be meant counts.
+            wanted = key.removeprefix(EXISTING_TAG)
+            return tuple(value for name, value in stored_tags(self.stored().get) if name.lower() == wanted)
+        values = self.of_operation.get(key, ())
+        return ("null",) if key == "s3:versionid" and values and NULL_VERSION_MARK in self.stored() else values
+
+    @property
+    def user(self) -> str | None:
+        """`account:user`. It is None for an anonymous client, and for a temporary URL, which acts as the account."""
+        return next((name for name in self.names if ":" in name), None)
+
+    @property
+    def account(self) -> str | None:
+        """The caller's account; None for an anonymous client."""
+        return (self.user or self.names[0]).partition(":")[0] if self.names else None
+
+    def header(self, key: str) -> str | None:
+        value: str | None = self.environ.get(key)
+        return None if value is None else value.encode("latin-1", "replace").decode("utf-8", "replace")
+
+    @property
+    def signed_request(self) -> S3Request | None:
+        request: S3Request | None = self.environ.get(S3_REQUEST)
+        return request if request is not None and request.signature else None
+
+
+def _principal_arn(values: ConditionValues) -> str | None:
+    if values.user is not None:
+        return arn_of(values.user)
+    return f"arn:aws:iam::{values.account}:root" if values.names else None
+
+
+def _principal_type(values: ConditionValues) -> str:
+    return "User" if values.user is not None else "Account" if values.names else "Anonymous"
+
+
+def _token_issue_time(values: ConditionValues) -> str | None:
+    session: Session | None = values.environ.get(SESSION)
+    return None if session is None else _iso(session.began_s)
+
+
+def _auth_type(values: ConditionValues) -> str | None:
+    request = values.signed_request
+    return None if request is None else "REST-QUERY-STRING" if request.is_url else "REST-HEADER"
+
+
+def _signature_version(values: ConditionValues) -> str | None:
+    request = values.signed_request
+    return None if request is None else request.signature
+
+
+def _content_sha256(values: ConditionValues) -> str | None:
+    request = values.signed_request
+    if request is None:
+        return None
+    return request.headers.get("HTTP_X_AMZ_CONTENT_SHA256", "UNSIGNED-PAYLOAD" if request.is_url else None)
+
+
+def _iso(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+_READERS: Mapping[str, Callable[[ConditionValues], str | None]] = {
+    "aws:currenttime": lambda values: _iso(time.time()),
+    "aws:epochtime": lambda values: str(int(time.time())),
+    "aws:multifactorauthpresent": lambda values: "false" if SESSION in values.environ else None,
+    "aws:principalaccount": lambda values: values.account if values.names else ANONYMOUS,
+    "aws:principalarn": _principal_arn,
+    "aws:principalisawsservice": lambda values: "false" if values.names else None,
+    "aws:principaltype": _principal_type,
+    "aws:referer": lambda values: values.header("HTTP_REFERER"),
+    "aws:requestedregion": lambda values: values.environ.get(REGION, _DEFAULT_REGION),
+    "aws:resourceaccount": lambda values: values.owner,
+    "aws:securetransport": lambda values: str(values.environ.get("wsgi.url_scheme") == "https").lower(),
+    # Only a trusted gateway can change this address; a client's own X-Forwarded-For cannot (CVE-2026-21862).
+    "aws:sourceip": lambda values: values.environ.get("REMOTE_ADDR") or None,
+    "aws:tokenissuetime": _token_issue_time,
+    "aws:useragent": lambda values: values.header("HTTP_USER_AGENT"),
+    "aws:userid": lambda values: values.user or values.account or ANONYMOUS,
+    "aws:username": lambda values: None if values.user is None else values.user.partition(":")[2],
+    "aws:viaawsservice": lambda values: "false",
+    "s3:authtype": _auth_type,
+    "s3:resourceaccount": lambda values: values.owner,
+    "s3:signatureversion": _signature_version,
+    "s3:x-amz-content-sha256": _content_sha256,
+}
+"""The reader for each key in condition_keys.OF_EVERY_ACTION."""

@@ -1,0 +1,303 @@
+"""Authorization by the access settings of a bucket: its policy, its S3 ACL, the public access block and ownership.
+
+Requests of both APIs are evaluated here as an Operation (authz/operation.py). The rules apply in this order:
+
+1. The policy of temporary credentials must allow every permission of the operation.
+2. A Deny in the bucket's policy refuses the operation if it applies to any permission.
+3. The auth filter grants it by the user's rights in the account and by the container's read or write list.
+4. Otherwise each permission needs an Allow in the policy or a grant in the bucket's ACL.
+5. A read can also be granted by the object's own ACL.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from functools import partial
+
+from objstore.authz import swift_acl as lists
+from objstore.authz.bucket_access import (
+    BLOCK_PUBLIC_ACLS,
+    ENFORCED,
+    IGNORE_PUBLIC_ACLS,
+    RESTRICT_PUBLIC_BUCKETS,
+    BucketAccess,
+    object_grants,
+)
+from objstore.authz.condition_values import ConditionValues
+from objstore.authz.identity import IDENTITY, Identity
+from objstore.authz.operation import GrantedBy, Operation, Permission
+from objstore.authz.policy.actions import ABOUT_THE_POLICY, BY_BUCKET_ACL, BY_LISTS, BY_OBJECT_ACL, OWNERS_ALONE
+from objstore.authz.policy.document import Asked, Policy, Statement
+from objstore.authz.reasons import BUCKET_ACL, OBJECT_ACL, POLICY
+from objstore.authz.request_parser import operation_of
+from objstore.authz.request_parser import visible_container as visible_container
+from objstore.authz.s3_acl import Grants, owner_of
+from objstore.core.errors import BadRequest
+from objstore.core.info import ObjectInfo
+from objstore.core.names import text_of, wsgi_of
+from objstore.core.object_tags import stored_tags
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import ACL, AUTHORIZE, GROUND, INFO, OWNER, REMOTE_USER, Environ, client_path_of
+from objstore.http.wsgi.hooks import Authorize
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+
+_OF_ACCOUNTS = {"GET": "s3:ListAllMyBuckets", "HEAD": "s3:ListAllMyBuckets"}
+_BY_OWNERS_KEY = ".wsgi."
+"""The prefix of the user name that middleware/signed/scope.py sets."""
+_ANY_KEYSTONE_USER = "*:*"
+
+
+def is_by_owners_key(environ: Environ) -> bool:
+    """Returns whether the request uses a temporary URL or a form that was signed with a key of the account."""
+    return (environ.get(REMOTE_USER) or "").startswith(_BY_OWNERS_KEY)
+
+
+def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
+    """Returns the caller's names in ACLs and policies: the account, the user (`account:user`) and further groups.
+
+    An anonymous client has no names.
+    owner: The account that owns the container.
+    """
+    if is_by_owners_key(environ):
+        return (owner,)
+    identity: Identity | None = environ.get(IDENTITY)
+    if identity is not None:
+        project = identity.project_id
+        return (project, f"{project}:{identity.user_id}") if project else (f":{identity.user_id}",)
+    user = environ.get(REMOTE_USER) or ""
+    return tuple(name for name in user.split(",") if name and not name.startswith("."))
+
+
+def denial_by_session(request: Request, policy: Policy) -> Response | None:
+    """Refuses a request with temporary credentials unless their policy allows it."""
+    path = client_path_of(request.environ)
+    if path is not None and path.container is not None:
+        return Evaluation(request, BucketAccess()).denial_by_session(policy)
+    owner = owner_of(path.account or "") if path is not None else ""
+    names, action = names_of(request.environ, owner), _OF_ACCOUNTS.get(request.method, "")
+    values = ConditionValues(request.environ, names, owner, {}, dict)
+    return None if policy.verdict(Asked(frozenset(names), action, "", partial(values, action))) else _forbidden(request)
+
+
+class _Unavailable(Exception):
+    """The object's tags or ACL could not be read."""
+
+
+class Evaluation:
+    """The evaluation of one request against the access settings of its bucket."""
+
+    def __init__(self, request: Request, access: BucketAccess) -> None:
+        environ = request.environ
+        self._request = request
+        self._access = access
+        self._operation: Operation = operation_of(environ)
+        self._actions = self._operation.actions
+        self._stored: ObjectInfo | None = None
+        self._owner = owner_of(self._operation.account)
+        names = names_of(environ, self._owner)
+        self._names = frozenset(names)
+        # An ACL's grants to the owner are for the account's administrators, whom the auth filter admits.
+        self._grantees = self._names - {self._owner}
+        self._values = ConditionValues(environ, names, self._owner, self._operation.values, self._object_headers)
+
+    def denial(self, authorize: Authorize, acl: str | None) -> Response | None:
+        """Applies all rules of the bucket. acl: the container's read or write list, whichever the request needs."""
+        try:
+            return self._denial(authorize, acl)
+        except _Unavailable:
+            return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def denial_by_policy(self) -> Response | None:
+        """Applies only the policy's Deny statements, for a request that is authorized otherwise."""
+        try:
+            return None if _denying(self._decisive(self._access.policy)) is None else _forbidden(self._request)
+        except _Unavailable:
+            return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def denial_by_session(self, policy: Policy) -> Response | None:
+        """Refuses the request unless the policy allows every permission."""
+        try:
+            statements = self._decisive(policy)
+            is_allowed = not self._unallowed(statements) and _denying(statements) is None
+            return None if is_allowed else _forbidden(self._request)
+        except _Unavailable:
+            return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _denial(self, authorize: Authorize, acl: str | None) -> Response | None:
+        """Implements denial(). Raises _Unavailable."""
+        environ = self._request.environ
+        environ[OWNER] = False
+        statements = self._decisive(self._access.policy)
+        denying = _denying(statements)
+        if denying is not None and not ABOUT_THE_POLICY.issuperset(self._actions):
+            environ[GROUND] = (POLICY, (denying.name,))
+            return _forbidden(self._request)
+        environ[ACL] = self._effective_list(acl) if BY_LISTS.issuperset(self._actions) else None
+        denied = authorize(self._request)
+        if denied is None:
+            if environ.get(OWNER) or not self._operation.is_s3 or OWNERS_ALONE.isdisjoint(self._actions):
+                return self._access_list_refusal()
+            denied = _forbidden(self._request)
+        if denying is not None:
+            return denied
+        return None if self._is_granted(statements) else self._object_denial(denied)
+
+    # The policy
+
+    def _decisive(self, policy: Policy | None) -> tuple[Statement | None, ...]:
+        """Returns the deciding statement for each permission of the operation. Raises _Unavailable."""
+        resource = self._operation.resource
+        return tuple(self._decisive_of(policy, each.action, resource, self._values) for each in self._permissions())
+
+    def _permissions(self) -> tuple[Permission, ...]:
+        """Returns the required permissions, including those for a tagged object. Raises _Unavailable."""
+        operation = self._operation
+        is_tagged = operation.if_tagged and stored_tags(self._object_headers().get)
+        return operation.permissions + operation.if_tagged if is_tagged else operation.permissions
+
+    def _unallowed(self, statements: tuple[Statement | None, ...]) -> list[Permission]:
+        """Returns the permissions that need a grant and have no statement in the result of _decisive()."""
+        pairs = zip(self._permissions(), statements, strict=True)
+        return [each for each, statement in pairs if statement is None and each.granted_by is not GrantedBy.DEFAULT]
+
+    def _decisive_of(
+        self, policy: Policy | None, action: str, resource: str, values: ConditionValues
+    ) -> Statement | None:
+        if policy is None:
+            return None
+        return policy.decisive(Asked(self._names, action, resource, partial(values, action), self._is_administrator))
+
+    def _is_administrator(self) -> bool:
+        """Returns whether the auth filter regards the caller as an owner of the caller's own account."""
+        prefix = self._operation.account.removesuffix(self._owner)
+        path = wsgi_of(f"/v1/{prefix}{self._values.account}")
+        probe: Environ = {**self._request.environ, "REQUEST_METHOD": "HEAD", "PATH_INFO": path, ACL: None}
+        return probe[AUTHORIZE](Request(probe)) is None and bool(probe.get(OWNER))
+
+    def _policy_is_usable(self) -> bool:
+        """With RestrictPublicBuckets, a public policy grants access only to the bucket's own account."""
+        policy = self._access.policy
+        if policy is None:
+            return False
+        is_restricted = RESTRICT_PUBLIC_BUCKETS in self._access.blocks and policy.is_public
+        return not is_restricted or self._owner in self._names
+
+    # Grants
+
+    def _is_granted(self, statements: tuple[Statement | None, ...]) -> bool:
+        """Returns whether the policy or the bucket's ACL grants each permission. None of the statements is a Deny."""
+        permissions = self._permissions()
+        if any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in permissions):
+            return False
+        if not self._policy_is_usable():
+            statements = (None,) * len(permissions)
+        missing = self._unallowed(statements)
+        if not missing:
+            self._request.environ[GROUND] = (POLICY, [each.name for each in statements if each is not None])
+            return True
+        grants = self._access.effective(self._access.acl)
+        needed = [
+            BY_BUCKET_ACL.get(self._actions[0] if each.granted_by is GrantedBy.MAIN_GRANT else each.action)
+            for each in missing
+        ]
+        if grants is None or not all(each is not None and grants.permits(self._grantees, each) for each in needed):
+            return False
+        self._request.environ[GROUND] = (BUCKET_ACL, self._entries(grants, needed))
+        return True
+
+    def _entries(self, grants: Grants, needed: Iterable[str | None]) -> list[str]:
+        """Describes the grants that give these ACL permissions. An owner has some without a grant."""
+        found = (grants.covering(self._grantees, permission) for permission in needed if permission is not None)
+        return [f"{each.permission} for {each.grantee}" for each in found if each is not None]
+
+    def _object_denial(self, denied: Response) -> Response | None:
+        """Lets the object's own ACL decide. Only a caller who may list the bucket learns that the object is missing.
+        Raises _Unavailable."""
+        needed = BY_OBJECT_ACL.get(self._actions[0]) if self._operation.key is not None else None
+        if needed is None or self._request.method not in ("GET", "HEAD"):
+            return denied
+        shows_absence = self._may_list()
+        if not (self._access.has_object_acls or shows_absence):
+            return denied
+        stored = self._object()
+        if stored.status == HTTPStatus.NOT_FOUND:
+            return _refusal(self._request, HTTPStatus.NOT_FOUND) if shows_absence else denied
+        grants = self._access.effective(object_grants(stored.headers))
+        if grants is None or not grants.permits(self._grantees, needed):
+            return denied
+        self._request.environ[GROUND] = (OBJECT_ACL, self._entries(grants, (needed,)))
+        return None
+
+    def _may_list(self) -> bool:
+        """Returns whether the caller could learn that the object is missing from a listing with its key as the
+        prefix."""
+        values = replace(self._values, of_operation={"s3:prefix": (self._operation.key or "",)})
+        statement = self._decisive_of(self._access.policy, "s3:ListBucket", self._operation.bucket, values)
+        if statement is not None:
+            return statement.allows and self._policy_is_usable()
+        grants = self._access.effective(self._access.acl)
+        return grants is not None and grants.permits(self._grantees, BY_BUCKET_ACL["s3:ListBucket"])
+
+    # The stored object
+
+    def _object_headers(self) -> Mapping[str, str]:
+        return self._object().headers if self._operation.key is not None else {}
+
+    def _object(self) -> ObjectInfo:
+        """Returns information about the object or version in the request's path. Raises _Unavailable."""
+        if self._stored is None:
+            environ = self._request.environ
+            path, infos = client_path_of(environ), environ.get(INFO)
+            assert path is not None
+            if infos is None:
+                raise _Unavailable
+            self._stored = infos.object(environ, path.account, path.container, path.obj)
+        if self._stored.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+            raise _Unavailable
+        return self._stored
+
+    # The container's read and write lists
+
+    def _effective_list(self, acl: str | None) -> str | None:
+        """Returns the entries of a list that are in effect under the bucket's ownership and public access block."""
+        if not acl or self._access.ownership == ENFORCED:
+            return None
+        if IGNORE_PUBLIC_ACLS not in self._access.blocks:
+            return acl
+        return ",".join(entry for entry in acl.split(",") if not _is_public(entry) and entry != lists.LISTINGS)
+
+    def _access_list_refusal(self) -> Response | None:
+        """Refuses lists that the bucket's settings forbid, also to the owner."""
+        try:
+            cleaned = [lists.clean(text_of(each), for_writing=False) for each in self._operation.access_lists]
+        except BadRequest:
+            return None  # The handler refuses the malformed list.
+        if self._access.ownership == ENFORCED and any(cleaned):
+            why = "ACLs are disabled for this container (BucketOwnerEnforced). Grant access with a bucket policy."
+            return _forbidden(self._request, why)
+        is_public = any(_is_public(entry) for each in cleaned for entry in each.split(","))
+        if is_public and BLOCK_PUBLIC_ACLS in self._access.blocks:
+            return _forbidden(self._request, "Public access to this container is blocked.")
+        return None
+
+
+def _is_public(entry: str) -> bool:
+    """Returns whether an entry of a list applies to anonymous clients or to every authenticated user."""
+    return entry.startswith(lists.REFERRER) or entry == _ANY_KEYSTONE_USER
+
+
+def _denying(statements: Iterable[Statement | None]) -> Statement | None:
+    return next((each for each in statements if each is not None and not each.allows), None)
+
+
+def _forbidden(request: Request, why: str = "Access was denied to this resource.") -> Response:
+    return _refusal(request, HTTPStatus.FORBIDDEN, why)
+
+
+def _refusal(request: Request, status: int, why: str = "") -> Response:
+    response = page(status, why)
+    if request.method == "HEAD":
+        response.body = b""
+    return response

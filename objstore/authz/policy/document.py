@@ -1,0 +1,429 @@
+"""Parsing and evaluation of bucket policies and session policies. The module is pure.
+
+A policy is JSON of at most 20 KB. A statement applies if it matches the caller, the action, the resource and the
+conditions. An applicable Deny always wins. If no statement applies, the ACLs decide.
+
+    {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::test:user/ann"},
+     "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}]}
+
+A session policy limits temporary credentials to what it allows. It has no principals and may name any bucket.
+
+A principal is an account (arn:aws:iam::test:root, or its id), one of its users (arn:aws:iam::test:user/ann), or `*`.
+
+Source: docs.aws.amazon.com/AmazonS3/latest/userguide/access-policy-language-overview.html
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from ipaddress import IPv4Network, IPv6Network, collapse_addresses
+from typing import Any
+
+from objstore.authz.policy.actions import OF_ACCOUNTS, OF_BUCKETS, OF_OBJECTS
+from objstore.authz.policy.condition_keys import applies_to, is_known
+from objstore.authz.policy.conditions import Condition, Facts, check_variables, read_conditions, single
+from objstore.authz.policy.wildcards import matches
+from objstore.core.errors import BadRequest
+
+POLICY_BYTES_MAX = 20_480
+_VERSIONS = ("2008-10-17", "2012-10-17")
+_ELEMENTS = frozenset({"Version", "Id", "Statement"})
+_STATEMENT_FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
+_PRINCIPAL_FIELDS = frozenset({"Principal", "NotPrincipal"})
+_IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
+_ROLE_ARN = re.compile(r":(?:assumed-)?role/")
+_S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
+_ANY_PRINCIPAL = "*"
+_ACTIONS = OF_OBJECTS | OF_BUCKETS | OF_ACCOUNTS
+_OTHER_PRINCIPAL_TYPES = ("Service", "Federated")
+"""AWS's services and identity providers. No caller here is one of them."""
+_NOT_IN_A_NAME = re.compile(r"\A\.|[,\s]|\$\{")
+"""Matches text that no account or user name contains. The auth filters reserve it, and variables are not expanded."""
+_IDENTIFYING_KEYS = frozenset(
+    {
+        "aws:principalaccount", "aws:principalarn", "aws:principalorgid", "aws:sourceaccount", "aws:sourcearn",
+        "aws:sourceip", "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpce", "aws:userid", "aws:username",
+        "s3:dataaccesspointaccount", "s3:dataaccesspointarn",
+    }
+)  # fmt: skip
+"""A statement for `*` is not public if it requires fixed values of one of these keys."""
+_SHORTEST_PREFIX = {4: 8, 6: 32}
+"""The shortest prefix length by IP version. AWS treats a larger network as public, unless its addresses are private."""
+_PRIVATE_IPV6 = IPv6Network("fc00::/7")
+ANONYMOUS = "anonymous"
+"""The value of aws:PrincipalAccount and aws:userid in a request without credentials."""
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """The request that a policy evaluates.
+
+    names: The caller's account and user (`account:user`). An anonymous client has no names.
+    resource: `bucket` or `bucket/key`, or '' for an action that concerns no bucket.
+    facts: Returns the values of a condition key.
+    is_administrator: Returns whether the caller administers the caller's own account.
+    """
+
+    names: frozenset[str]
+    action: str
+    resource: str
+    facts: Facts
+    is_administrator: Callable[[], bool] = lambda: False
+
+
+@dataclass(frozen=True, slots=True)
+class _Patterns:
+    """The patterns of an Action or Resource element. One must match, or none if the element is inverted by Not…."""
+
+    patterns: tuple[str, ...]
+    is_inverted: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """One statement of a policy.
+
+    name: Its Sid, or else its position in the policy.
+    principals: The names of the principals, with `*` for all callers.
+    is_for_others: Whether the principals come from NotPrincipal.
+    actions: The action patterns, in lower case.
+    unmatched: The principals, as written, that can match no caller here.
+    """
+
+    name: str
+    allows: bool
+    principals: frozenset[str]
+    is_for_others: bool
+    actions: _Patterns
+    resources: _Patterns
+    conditions: tuple[Condition, ...]
+    unmatched: tuple[str, ...] = ()
+
+    def fits(self, asked: Asked) -> bool:
+        if not self._applies_to_caller(asked):
+            return False
+        action = asked.action.lower()
+        if any(matches(pattern, action) for pattern in self.actions.patterns) == self.actions.is_inverted:
+            return False
+        lookup = single(asked.facts)
+        matches_resource = any(matches(pattern, asked.resource, lookup) for pattern in self.resources.patterns)
+        return matches_resource != self.resources.is_inverted and all(
+            each.holds(asked.facts) for each in self.conditions
+        )
+
+    def _applies_to_caller(self, request: Asked) -> bool:
+        if _ANY_PRINCIPAL in self.principals:
+            return not self.is_for_others
+        named = self.principals & request.names
+        if not self.is_for_others:
+            return bool(named)
+        accounts = {name.partition(":")[0] for name in request.names if ":" in name}
+        if not named or named - accounts:
+            return not named
+        # NotPrincipal names only the caller's account. AWS requires the account beside each exempt user, so it does not
+        # exempt the other users. On its own it exempts the root user, for whom the account's administrators stand here.
+        has_exempt_users = any(":" in name and name.partition(":")[0] in accounts for name in self.principals)
+        return has_exempt_users or not request.is_administrator()
+
+    @property
+    def is_public(self) -> bool:
+        if not self.allows or _ANY_PRINCIPAL not in self.principals:
+            return False
+        return not any(each.key in _IDENTIFYING_KEYS and _is_narrow(each) for each in self.conditions)
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    statements: tuple[Statement, ...]
+
+    def verdict(self, asked: Asked) -> bool | None:
+        """Returns True if the policy allows the request, False if it denies it, and None if no statement applies."""
+        decisive = self.decisive(asked)
+        return None if decisive is None else decisive.allows
+
+    def decisive(self, asked: Asked) -> Statement | None:
+        """Returns the first applicable Deny, or else the first applicable Allow, or else None."""
+        found = None
+        for each in self.statements:
+            if (found is None or not each.allows) and each.fits(asked):
+                if not each.allows:
+                    return each
+                found = each
+        return found
+
+    @property
+    def is_public(self) -> bool:
+        """Whether the policy grants public access, as defined in docs.aws.amazon.com/AmazonS3/latest/userguide/
+        access-control-block-public-access.html#access-control-block-public-access-policy-status
+        """
+        return any(each.is_public for each in self.statements)
+
+
+_ANYTHING = _Patterns(("*",), is_inverted=False)
+UNREADABLE = Policy((Statement("cannot be read", False, frozenset({_ANY_PRINCIPAL}), False, _ANYTHING, _ANYTHING, ()),))
+"""The substitute for a stored policy that cannot be parsed. It denies everything, since the original might."""
+
+
+@lru_cache(maxsize=256)
+def stored_policy(text: str, bucket: str) -> Policy:
+    """Parses a stored bucket policy. It may have statements without effect, which earlier releases accepted."""
+    try:
+        return _read(text, bucket)
+    except BadRequest:
+        return UNREADABLE
+
+
+@lru_cache(maxsize=256)
+def stored_session_policy(text: str) -> Policy:
+    try:
+        return _read(text, None)
+    except BadRequest:
+        return UNREADABLE
+
+
+def read_policy(text: str, bucket: str) -> Policy:
+    """Parses and validates a new bucket policy. Raises BadRequest with an explanation."""
+    return _effective(_read(text, bucket))
+
+
+def read_session_policy(text: str) -> Policy:
+    """Parses and validates a new session policy for temporary credentials. Raises BadRequest."""
+    return _effective(_read(text, None))
+
+
+def _read(text: str, bucket: str | None) -> Policy:
+    """Parses a policy. bucket is None for a session policy. Raises BadRequest."""
+    try:
+        content = json.loads(text, object_pairs_hook=_unique_keys)
+    except json.JSONDecodeError as error:
+        raise BadRequest(f"Policies must be valid JSON: {_syntax_problem(error)}") from None
+    except (ValueError, RecursionError):
+        raise BadRequest("A policy must be a JSON object.") from None
+    if not isinstance(content, dict):
+        raise BadRequest("A policy must be a JSON object.")
+    _check_names(content, _ELEMENTS)
+    version = content.get("Version", _VERSIONS[0])
+    if version not in _VERSIONS:
+        raise BadRequest(f"The policy's Version must be {' or '.join(_VERSIONS)}")
+    if version != _VERSIONS[1] and "${" in text:
+        raise BadRequest(f"Policy variables require Version {_VERSIONS[1]}")
+    statements = content.get("Statement")
+    found: list[Any] = statements if isinstance(statements, list) else [statements]
+    if not found or not all(isinstance(each, dict) for each in found):
+        raise BadRequest("Missing required field Statement")
+    return Policy(tuple(_statement(each, number, bucket) for number, each in enumerate(found, 1)))
+
+
+def _syntax_problem(error: json.JSONDecodeError) -> str:
+    """Describes a syntax error and its position. Before Python 3.13 the parser blames the bracket after a final
+    comma."""
+    text, before = error.doc, error.doc[: error.pos].rstrip()
+    if text.startswith("\ufeff"):
+        return "the text begins with a byte order mark; save it as UTF-8 without one"
+    if before.endswith(",") and text[error.pos : error.pos + 1] in ("]", "}"):
+        error = json.JSONDecodeError("trailing comma", text, len(before) - 1)
+    return f"{error.msg.removesuffix(' at')} at line {error.lineno}, column {error.colno}"
+
+
+def _effective(policy: Policy) -> Policy:
+    """Returns the policy. Raises BadRequest if a part of it can never apply here, because its author relies on it."""
+    for statement in policy.statements:
+        if statement.unmatched:
+            raise BadRequest(
+                f"Invalid principal in policy: {statement.unmatched[0][:128]}. A principal here is an account "
+                "(arn:aws:iam::ACCOUNT:root), a user (arn:aws:iam::ACCOUNT:user/NAME) or *. Temporary credentials "
+                "match the user who requested them."
+            )
+        actions = [action for action in _ACTIONS if _has_action(statement, action)]
+        for condition in statement.conditions:
+            _check_condition(statement, condition, actions)
+    return policy
+
+
+def _has_action(statement: Statement, action: str) -> bool:
+    lower = action.lower()
+    return any(matches(pattern, lower) for pattern in statement.actions.patterns) != statement.actions.is_inverted
+
+
+def _check_condition(statement: Statement, condition: Condition, actions: Sequence[str]) -> None:
+    """Raises BadRequest for an invalid condition, or one that keeps a Deny from ever applying to its actions."""
+    key = condition.key[:64]
+    if not is_known(condition.key):
+        raise BadRequest(f"Policy has an invalid condition key: {key}. Write s3:{key}.")
+    if not condition.wanted:
+        raise BadRequest(f"The condition on {key} has no values.")
+    if statement.allows or not condition.needs_value:
+        return
+    void = f"The Deny in {statement.name[:64]} would never apply"
+    if not any(applies_to(condition.key, action) for action in actions):
+        raise BadRequest(f"{void}: no request for its actions has the key {key} here.")
+    if condition.key == "aws:principalarn" and condition.fixes_value:
+        for wanted in map(str, condition.wanted):
+            if _ROLE_ARN.search(wanted):
+                raise BadRequest(f"{void} to {wanted[:128]}: there are no roles here. Name the user instead.")
+
+
+def _unique_keys(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+    """Builds a JSON object and refuses duplicate keys, whose meaning here could differ from the author's intent."""
+    found = dict(pairs)
+    if len(found) != len(pairs):
+        raise BadRequest("An element of the policy is given more than once.")
+    return found
+
+
+def _check_names(content: Mapping[str, object], known: frozenset[str]) -> None:
+    unknown = sorted(content.keys() - known)
+    if unknown:
+        raise BadRequest(f"Unknown field {unknown[0][:64]}")
+
+
+def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> Statement:
+    sid = content.get("Sid")
+    _check_names(content, _STATEMENT_FIELDS if bucket is None else _STATEMENT_FIELDS | _PRINCIPAL_FIELDS)
+    effect = content.get("Effect")
+    if effect not in ("Allow", "Deny"):
+        raise BadRequest(f"Invalid effect: {str(effect)[:64]}")
+    is_for_others = bucket is not None and _is_inverted(content, "Principal")
+    if is_for_others and effect == "Allow":
+        raise BadRequest("Allow with NotPrincipal is not allowed: it would grant access to anonymous clients.")
+    actions = _choice(content, "Action")
+    resources = _choice(content, "Resource")
+    principals, unmatched = _principals(
+        content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _ANY_PRINCIPAL
+    )
+    statement = Statement(
+        sid if isinstance(sid, str) and sid else f"statement {number}",
+        effect == "Allow",
+        principals,
+        is_for_others,
+        _Patterns(tuple(pattern.lower() for pattern in actions.patterns), actions.is_inverted),
+        _Patterns(tuple(_resource(arn, bucket, resources) for arn in resources.patterns), resources.is_inverted),
+        read_conditions(content.get("Condition", {})),
+        unmatched,
+    )
+    _check_actions(statement, OF_ACCOUNTS if bucket is None else frozenset())
+    return statement
+
+
+def _is_inverted(content: Mapping[str, Any], name: str) -> bool:
+    """Returns whether the statement has Not<name> instead of <name>. Raises BadRequest unless it has exactly one."""
+    if (name in content) == (f"Not{name}" in content):
+        raise BadRequest(f"A statement must have either {name} or Not{name}, but not both.")
+    return name not in content
+
+
+def _choice(content: Mapping[str, Any], name: str) -> _Patterns:
+    is_inverted = _is_inverted(content, name)
+    return _Patterns(_texts(content[f"Not{name}" if is_inverted else name], name), is_inverted)
+
+
+def _texts(content: object, name: str) -> tuple[str, ...]:
+    """Returns the strings of an element, which is one string or a list of them. Raises BadRequest."""
+    found: list[Any] = content if isinstance(content, list) else [content]
+    if not found or not all(isinstance(each, str) and each for each in found):
+        raise BadRequest(f"{name} must be a string, or a list of strings")
+    return tuple(found)
+
+
+def _principals(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
+    """Returns the names, and the principals that can match no caller here. Raises BadRequest."""
+    if content == _ANY_PRINCIPAL:
+        return frozenset({_ANY_PRINCIPAL}), ()
+    if not isinstance(content, dict) or not content:
+        raise BadRequest("Invalid principal in policy")
+    names: set[str] = set()
+    unmatched = []
+    for kind, values in content.items():
+        texts = _texts(values, "Principal")
+        if kind != "AWS" and (_ANY_PRINCIPAL in texts or kind not in ("CanonicalUser", *_OTHER_PRINCIPAL_TYPES)):
+            raise BadRequest("Invalid principal in policy")
+        for text in texts:
+            name = _name_of(text) if kind == "AWS" else text if kind == "CanonicalUser" else None
+            if name is not None:
+                names.add(name)
+            if name is None or _NOT_IN_A_NAME.search(name):
+                unmatched.append(text)
+    return frozenset(names), tuple(unmatched)
+
+
+def _name_of(text: str) -> str | None:
+    """Returns the auth filters' name for a principal, or None if it can match no caller here."""
+    if text == _ANY_PRINCIPAL:
+        return text
+    found = _IAM_ARN.fullmatch(text)
+    if found is None:
+        if ":" in text or "*" in text:
+            raise BadRequest(f"Invalid principal in policy: {text[:128]}")
+        return text
+    service, account, root, kind, name = found.groups()
+    if "*" in text or not (account or name):
+        raise BadRequest(f"Invalid principal in policy: {text[:128]}")
+    if root:
+        return str(account) if service == "iam" else None
+    if kind != "user" or service != "iam":
+        return None
+    return f"{account}:{name}" if account else str(name)
+
+
+def _resource(arn: str, bucket: str | None, choice: _Patterns) -> str:
+    """Returns the `bucket/key` pattern of an ARN. Raises BadRequest if it is outside the bucket, if one is given."""
+    if arn == "*":
+        return arn
+    found = _S3_ARN.fullmatch(arn)
+    if found is None:
+        raise BadRequest(f"Policy has invalid resource: {arn[:128]}")
+    pattern = found[1]
+    check_variables(pattern)
+    if bucket is not None and not choice.is_inverted and not matches(pattern.partition("/")[0], bucket):
+        raise BadRequest(f"Policy has invalid resource: {arn[:128]} is not in the bucket {bucket}")
+    return pattern
+
+
+def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
+    """Raises BadRequest for an action that is unknown or applies to none of the statement's resources.
+
+    Such a statement would have no effect, although its author relies on it.
+    of_accounts: The account-level actions that this kind of policy may use.
+    """
+    known = usable = OF_OBJECTS | OF_BUCKETS | of_accounts
+    if not (statement.actions.is_inverted or statement.resources.is_inverted):
+        resources = statement.resources.patterns
+        usable = frozenset().union(
+            OF_OBJECTS if any("/" in each or each.endswith("*") for each in resources) else (),
+            OF_BUCKETS if any("/" not in each for each in resources) else (),
+            of_accounts if "*" in resources else (),
+        )
+    for pattern in dict.fromkeys(statement.actions.patterns):
+        if any(matches(pattern, name.lower()) for name in usable):
+            continue
+        if any(matches(pattern, name.lower()) for name in known):
+            raise BadRequest(f"This action applies to none of the statement's resources: {pattern[:64]}")
+        raise BadRequest(f"Policy has invalid action: {pattern[:64]}")
+
+
+def _is_narrow(condition: Condition) -> bool:
+    """Returns whether a condition admits only a fixed set of callers."""
+    if not condition.fixes_value:
+        return False
+    if condition.key == "aws:sourceip":
+        return _are_small_networks(condition.wanted)
+    return all(
+        isinstance(wanted, str) and wanted.lower() != ANONYMOUS and not any(mark in wanted for mark in ("*", "?", "${"))
+        for wanted in condition.wanted
+    )
+
+
+def _are_small_networks(wanted: Sequence[object]) -> bool:
+    """Returns whether all networks are small. Adjacent ones are merged, because many small ones can cover the
+    internet."""
+    version_4 = [each for each in wanted if isinstance(each, IPv4Network)]
+    version_6 = [each for each in wanted if isinstance(each, IPv6Network)]
+    if len(version_4) + len(version_6) < len(wanted):
+        return False
+    public_6 = [each for each in version_6 if not each.subnet_of(_PRIVATE_IPV6)]
+    joined: list[IPv4Network | IPv6Network] = [*collapse_addresses(version_4), *collapse_addresses(public_6)]
+    return all(each.prefixlen >= _SHORTEST_PREFIX[each.version] for each in joined)

@@ -1,0 +1,97 @@
+"""The DIR argument of the cluster commands and its validation.
+
+The administrative commands also accept the address of a console, from any host (cli/cluster/console_login.py).
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+from pathlib import Path
+
+from objstore.admin import supervisor
+from objstore.admin.supervisor import NotDone
+from objstore.cli.terminal import FAILED, USAGE, CommandError
+from objstore.cluster.directory import ClusterDirectory
+from objstore.runtime.process import control
+
+SCHEMES = ("http://", "https://")
+"""The prefixes that identify the address of a console."""
+
+
+def add_directory(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("directory", metavar="DIR", type=_directory, help="the cluster's directory")
+
+
+def _directory(text: str) -> Path:
+    if text.startswith(SCHEMES):
+        raise argparse.ArgumentTypeError(
+            f"{text}: expected a directory; this command must be run on a node of the cluster"
+        )
+    return Path(text)
+
+
+def add_cluster(parser: argparse.ArgumentParser) -> None:
+    """Adds an argument for a directory or a console address. arguments.directory is then a Path or a str."""
+    help_ = "the cluster's directory, or the address of its console (https://HOST:PORT) for remote access"
+    parser.add_argument("directory", metavar="DIR", type=_cluster, help=help_)
+    group = parser.add_argument_group("remote access through a console")
+    group.add_argument(
+        "--as",
+        dest="login_user",
+        metavar="ACCOUNT:USER",
+        help="a cluster administrator (default: $ST_USER); the key is read from $ST_KEY",
+    )
+    group.add_argument("--cacert", metavar="FILE", help="trust the certificates in this PEM file (default: $OS_CACERT)")
+    group.add_argument("--insecure", action="store_true", help="do not verify the console's certificate")
+
+
+def _cluster(text: str) -> Path | str:
+    """Parses a directory or a console address.
+
+    Only the origin of an address is kept, because it may be a page's URL.
+    """
+    if not text.startswith(SCHEMES):
+        return Path(text)
+    scheme, _, rest = text.partition("://")
+    host = re.split("[/?#]", rest, maxsplit=1)[0].rpartition("@")[2]
+    if not host:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected https://HOST:PORT")
+    return f"{scheme}://{host}"
+
+
+def directory_of(arguments: argparse.Namespace) -> ClusterDirectory:
+    """Returns DIR with its resolved path, so that all processes of the cluster use the same name."""
+    return ClusterDirectory(arguments.directory.expanduser().resolve())
+
+
+def shown_name(arguments: argparse.Namespace) -> str:
+    """Returns the argument with which a suggested command can name the same cluster."""
+    is_directory = isinstance(arguments.directory, Path)
+    return str(directory_of(arguments).root) if is_directory else arguments.directory
+
+
+def existing(arguments: argparse.Namespace) -> ClusterDirectory:
+    """Returns DIR. Raises CommandError if it is a console address or does not contain a cluster."""
+    if not isinstance(arguments.directory, Path):
+        raise CommandError(
+            f"{arguments.directory}: this command must be run on a node, with the node's directory", code=USAGE
+        )
+    if getattr(arguments, "login_user", None):
+        raise CommandError(
+            "--as applies only to the address of a console; access to a directory is controlled by its "
+            "file permissions",
+            code=USAGE,
+        )
+    directory = directory_of(arguments)
+    if not directory.exists:
+        raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
+    return directory
+
+
+def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
+    """Returns the supervisor's response. Raises CommandError if it is not running or refuses the request."""
+    try:
+        return supervisor.ask_supervisor(directory, message)
+    except NotDone as error:
+        raise CommandError(str(error), code=FAILED) from None

@@ -1,0 +1,87 @@
+"""objstore metrics DIR: prints a Prometheus scrape configuration with all servers in the rings and the token."""
+
+from __future__ import annotations
+
+import argparse
+import json
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from objstore.cli.cluster.arguments import existing
+from objstore.cli.endpoint import endpoint
+from objstore.cli.recon.hosts import hosts
+from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
+from objstore.cluster.directory import STORAGE_KINDS
+from objstore.cluster.local.servers import PROXY_NODE, read_server
+from objstore.config.cluster import load_cluster
+from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.ring.formats.ring_file import RingFileError
+
+EXAMPLE = """\
+example:
+  objstore metrics ~/cluster >> /etc/prometheus/prometheus.yml      if that file has no scrape_configs yet
+  objstore metrics --conf /etc/swift --proxy 10.0.0.8:8080 --proxy 10.0.0.9:8080
+
+The output contains the token that grants access to /metrics on every proxy. Proxies are not listed in the rings, so
+only the proxy in DIR is found automatically; add others with --proxy. Run the command again after adding or removing
+nodes.
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory")
+    parser.add_argument(
+        "--conf", metavar="DIR", type=Path, help="a directory with swift.conf and rings, e.g. /etc/swift"
+    )
+    parser.add_argument(
+        "--proxy",
+        metavar="[https://]HOST:PORT",
+        action="append",
+        default=[],
+        help="an additional proxy (may be repeated)",
+    )
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if (arguments.directory is None) == (arguments.conf is None):
+        raise CommandError("expected DIR or --conf DIR", code=USAGE)
+    if arguments.conf is not None:
+        etc = arguments.conf.expanduser().resolve()
+        proxy_conf = etc / "proxy-server.conf"
+    else:
+        directory = existing(arguments)
+        etc, proxy_conf = directory.etc, directory.proxy_conf
+    token = metrics_token(load_cluster(etc).secrets)
+    proxies = [endpoint(read_server(proxy_conf, "proxy-server", PROXY_NODE))] if proxy_conf.exists() else []
+    jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token), *_storage_jobs(etc)]
+    terminal.say("scrape_configs:")
+    for line in jobs:
+        terminal.say(f"  {line}")
+    return OK
+
+
+def _proxy_jobs(proxies: Sequence[str], token: str) -> Iterator[str]:
+    """Yields one job per URL scheme, because all targets of a Prometheus job share a scheme. The default is http."""
+    by_scheme: dict[str, list[str]] = {}
+    for proxy in proxies:
+        scheme, separator, address = proxy.rpartition("://")
+        by_scheme.setdefault(scheme if separator else "http", []).append(address)
+    for scheme, addresses in by_scheme.items():
+        yield from _job("objstore-proxy" if scheme == "http" else "objstore-proxy-tls", addresses)
+        yield f"  scheme: {scheme}"
+        yield f"  authorization: {{credentials: {token}}}"
+
+
+def _storage_jobs(etc: Path) -> Iterator[str]:
+    for kind in STORAGE_KINDS:
+        try:
+            found = hosts([path for path in etc.glob("*.ring.gz") if path.name.split(".")[0].split("-")[0] == kind])
+        except RingFileError as error:
+            raise CommandError(str(error)) from None
+        if found:
+            yield from _job(f"objstore-{kind}", [str(host) for host in found])
+
+
+def _job(name: str, targets: Sequence[str]) -> Iterator[str]:
+    yield f"- job_name: {name}"
+    yield f"  static_configs: [{{targets: {json.dumps(list(dict.fromkeys(targets)))}}}]"

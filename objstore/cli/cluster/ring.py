@@ -1,0 +1,257 @@
+"""objstore ring status|continue|pause|resume|push|rebuild DIR: operates on all rings of a cluster."""
+
+from __future__ import annotations
+
+import argparse
+import json
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from objstore.admin import journal
+from objstore.admin.drive_changes import ChangeRequest
+from objstore.admin.remote.reports import remote_ring_status
+from objstore.admin.reports.ring_report import ring_status
+from objstore.admin.rings import Rings
+from objstore.cli.cluster.arguments import add_cluster, existing, shown_name
+from objstore.cli.cluster.console_login import console_of
+from objstore.cli.cluster.plan_view import waiting_text
+from objstore.cli.cluster.ring_changes import add_change_arguments, carry_out, change_of, is_wanted, nodes_of, said
+from objstore.cli.cluster.status import table
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cluster.agent.client import HolderClient
+from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.steps import RELEASING
+from objstore.cluster.state.node_state import ClusterFacts, NodeFact, differing
+from objstore.ring.reload import CHECK_INTERVAL_S
+
+EXAMPLE = """\
+example:
+  objstore ring status ~/cluster
+  objstore ring continue ~/cluster --yes    run the next step of a change that could not move everything at once
+  objstore ring pause ~/cluster             suspend further steps until: objstore ring resume ~/cluster
+  objstore ring push ~/cluster              adopt edits made with objstore-ring-builder and send them to all nodes
+                                            (prompts before replacing rings that were installed manually)
+  objstore ring rebuild ~/cluster           recreate lost builder files from the rings
+  objstore ring status https://storage.example.com:8090    work remotely, through the console
+
+Exit codes: 0 success, and all nodes have the same rings; 1 refused, or a node's rings differ; 2 --yes is required.
+"""
+_NODE_COLUMNS = ("node", "address", "rings", "seen")
+_COLUMNS = ("ring", "version", "digest", "drives", "balance", "dispersion", "waiting", "draining", "differs")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("action", choices=("status", "continue", "pause", "resume", "push", "rebuild"))
+    add_cluster(parser)
+    parser.add_argument(
+        "--min-part-hours",
+        type=int,
+        default=1,
+        metavar="HOURS",
+        help="rebuild: min_part_hours, which ring files do not record (default: %(default)s)",
+    )
+    add_change_arguments(parser)
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if arguments.action in _LOCAL_ACTIONS:
+        rings = Rings(existing(arguments))
+        with said():
+            return _LOCAL_ACTIONS[arguments.action](rings, arguments, terminal)
+    if arguments.action == "status":
+        return _status(arguments, terminal)
+    if arguments.action == "continue":
+        return _continue(arguments, terminal)
+    return _pause(arguments, terminal, is_paused=arguments.action == "pause")
+
+
+def _status(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    where = shown_name(arguments)
+    with console_of(arguments, terminal) as console, said():
+        found = ring_status(Rings(existing(arguments))) if console is None else remote_ring_status(console)
+    if arguments.json:
+        terminal.say(json.dumps(found, indent=2))
+    else:
+        _show(found, where, terminal)
+    return FAILED if found["notes"] or any(fact["differs"] for fact in found["rings"]) else OK
+
+
+def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
+    facts = found["rings"]
+    terminal.say(f"{where}: rings at version {'-' if found['version'] is None else found['version']}")
+    for line in table([_row(fact) for fact in facts], _COLUMNS):
+        terminal.say(line)
+    if found["nodes"]:
+        terminal.say()
+        for line in table([_node_row(node) for node in found["nodes"]], _NODE_COLUMNS):
+            terminal.say(line)
+    for note in found["notes"]:
+        terminal.say(f"note: {note}")
+    if found["steps"]:
+        terminal.say(f"steps: {found['steps']}")
+    if any(fact["draining"] for fact in facts) and (not found["steps"] or found["steps"].startswith(RELEASING)):
+        terminal.say(_next_step(where, facts))
+
+
+def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:
+    # Only the builders record how long partitions must wait, and they may be on another node.
+    is_known = all(fact["waiting"] is not None for fact in facts)
+    when = f"; possible in {waiting_text(max(fact['wait_s'] for fact in facts))}" if is_known else ""
+    return f"drained drives still have partitions to move{when}: objstore ring continue {where}"
+
+
+def _row(fact: Mapping[str, Any]) -> dict[str, object]:
+    """Formats a RingSummary, given as JSON, as a table row."""
+    return {
+        "ring": fact["ring"],
+        "version": "-" if fact["version"] is None else str(fact["version"]),
+        "digest": fact["sha256"][:12],
+        "drives": str(fact["drives"]),
+        "balance": f"{fact['balance']:.2f} %",
+        "dispersion": f"{fact['dispersion']:.2f} %",
+        "waiting": "-" if fact["waiting"] is None else f"{fact['waiting']} for {fact['wait_s'] // 60} min",
+        "draining": str(fact["draining"]),
+        "differs": ", ".join(fact["differs"]),
+    }
+
+
+def _node_row(node: Mapping[str, Any]) -> dict[str, object]:
+    """Formats a node's ring state, given as JSON, as a table row."""
+    return {
+        "node": node["name"],
+        "address": node["ip"],
+        "rings": str(node["rings"]["version"]),
+        "seen": "never" if node["age_ms"] is None else f"{node['age_ms'] / 1000:.0f} s ago",
+    }
+
+
+def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    """Runs the next step of a change. A step that moves nothing needs no confirmation."""
+    with change_of(ChangeRequest("continue"), arguments, terminal) as change:
+        plan = change.plan().plan
+        if plan.refusals or plan.moves or plan.released:
+            return carry_out(change, arguments, terminal)
+    if arguments.json:
+        terminal.say(json.dumps({"applied": False, "plan": plan.to_json()}, indent=2))
+    else:
+        terminal.say(f"nothing has to move: the rings at version {plan.version} are unchanged")
+    return OK
+
+
+def _pause(arguments: argparse.Namespace, terminal: Terminal, *, is_paused: bool) -> int:
+    where = shown_name(arguments)
+    with nodes_of(arguments, terminal) as nodes, said(f"objstore ring status {where}"):
+        nodes.pause(is_paused=is_paused)
+    if is_paused:
+        terminal.say(f"further steps are paused; resume them with: objstore ring resume {where}")
+    else:
+        terminal.say("further steps start automatically when replication has finished")
+    return OK
+
+
+def _push(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    """Adopts manual edits to the rings. A single-machine cluster needs no distribution afterwards."""
+    if rings.client is not None:
+        return _push_to_nodes(rings, rings.client, arguments, terminal)
+    with said():
+        found = Holder(rings.directory.etc).rings()
+    _note(rings, terminal, "push")
+    if arguments.json:
+        digests = {name: digest for name, (digest, _) in found.files.items()}
+        terminal.say(json.dumps({"version": found.version, "rings": digests}, indent=2))
+    else:
+        terminal.say(
+            f"rings at version {found.version} ({', '.join(sorted(found.files))}); running servers use them within "
+            f"{CHECK_INTERVAL_S:.0f} s"
+        )
+    return OK
+
+
+def _note(rings: Rings, terminal: Terminal, *words: str) -> None:
+    journal.note(rings.directory, journal.who_runs_this(terminal.environ), "ring", *words)
+
+
+def _push_to_nodes(rings: Rings, client: HolderClient, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    """Has the ring coordinator send its rings to all nodes, and fails if a node has different rings afterwards.
+
+    Manually installed rings are replaced only after confirmation. Raises CommandError if the coordinator's own rings
+    were installed manually.
+    """
+    with said():
+        facts = client.push(is_forced=False)
+    replaced = [
+        f"{node.name}: {', '.join(names)}" for node in facts.nodes if (names := _manually_installed(node, facts))
+    ]
+    if facts.foreign:
+        raise CommandError(*(f"nothing was pushed: {facts.holder}: {text}" for text in facts.foreign), code=FAILED)
+    if replaced and not arguments.json:
+        terminal.say(
+            f"plan: rings of {facts.holder} at version {facts.version} replace these manually installed rings:"
+        )
+        for line in replaced:
+            terminal.say(f"  {line}")
+    if replaced and not arguments.plan:
+        if arguments.json and not arguments.yes:
+            raise CommandError(
+                "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it",
+                code=USAGE,
+            )
+        if not is_wanted(arguments, terminal):
+            return FAILED
+        with said():
+            facts = client.push(is_forced=True)
+    _note(rings, terminal, "push")
+    return _print_push_result(facts, arguments.json, terminal)
+
+
+def _manually_installed(node: NodeFact, facts: ClusterFacts) -> list[str]:
+    """Returns the names of the rings that were installed manually on a node and differ from the ring coordinator's."""
+    return [name for name in node.rings.foreign if node.rings.digests.get(name) != facts.digests.get(name)]
+
+
+def _print_push_result(facts: ClusterFacts, as_json: bool, terminal: Terminal) -> int:
+    behind = {name for name, _ in differing(facts)} | {node.name for node in facts.nodes if node.problem}
+    if as_json:
+        terminal.say(json.dumps(facts.to_json(), indent=2))
+        return FAILED if behind or facts.foreign else OK
+    terminal.say(f"rings of {facts.holder} at version {facts.version}")
+    for node in facts.nodes:
+        terminal.say(f"  {node.name}: {node.problem or ('rings differ' if node.name in behind else 'up to date')}")
+    for note in facts.foreign:
+        terminal.say(f"note: {note}")
+    return FAILED if behind or facts.foreign else OK
+
+
+def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if not rings.has_builders:
+        raise CommandError(
+            "another node is the ring coordinator; if that node is lost, run: objstore node holder "
+            f"{rings.directory.root} --lost"
+        )
+    question = "Recreate the builders from the ring files? Existing builders are saved in backups/."
+    if not arguments.yes:
+        if not terminal.can_ask:
+            raise CommandError(
+                "nothing was changed: add --yes to recreate the builders from the ring files", code=USAGE
+            )
+        if not terminal.confirm(question):
+            terminal.say("nothing was changed")
+            return FAILED
+    with said(f"objstore ring status {rings.directory.root}"):
+        found = Holder(rings.directory.etc).rebuild_from_rings(arguments.min_part_hours)
+    _note(rings, terminal, "rebuild")
+    if arguments.json:
+        terminal.say(json.dumps({"version": found.version}, indent=2))
+    else:
+        terminal.say(
+            f"builders recreated from the rings, now at version {found.version}; nothing moves for "
+            f"{arguments.min_part_hours} h, because ring files do not record when partitions last moved"
+        )
+    return OK
+
+
+_LOCAL_ACTIONS: Mapping[str, Callable[[Rings, argparse.Namespace, Terminal], int]] = {
+    "push": _push,
+    "rebuild": _rebuild,
+}
+"""The actions that deal with manually changed files. They require a node's directory."""

@@ -1,0 +1,294 @@
+"""objstore status DIR: shows the cluster's health with its reasons, all processes, and each daemon's last pass."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from objstore.admin.reports.request_history import cluster_day, request_day
+from objstore.cli.cluster.arguments import add_cluster, ask_supervisor, existing
+from objstore.cli.recon.numbers import bytes_shown
+from objstore.cli.terminal import FAILED, OK, Terminal
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import Reason, Verdict
+from objstore.cluster.status.report import status_json
+from objstore.daemon.pass_ import FAILURES
+from objstore.runtime.process.expendable import result_of
+
+EXAMPLE = """\
+example:
+  objstore status ~/cluster --json
+  objstore status ~/cluster --watch
+  objstore status ~/cluster --requests     show hourly request statistics of this node's proxy
+  objstore status ~/cluster --all          show the drives and problems of all nodes, not only local ones
+  objstore status https://storage.example.com:8090 --all    work remotely, through the console
+
+Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 DATA AT RISK, or not running; 78 no cluster in DIR.
+"""
+DEGRADED = 3
+EXIT_CODES = {Verdict.OK: OK, Verdict.DEGRADED: DEGRADED, Verdict.DATA_AT_RISK: FAILED}
+REASONS_SHOWN = 30
+WATCH_S = 2.0
+_CLEAR = "\x1b[H\x1b[2J"
+_COLUMNS = ("pid", "role", "node", "device", "ports", "state", "restarts")
+_REQUEST_COLUMNS = ("from (UTC)", "requests", "4xx", "5xx", "p50", "p99", "received", "sent")
+_DRIVE_COLUMNS = ("node", "state", "drive", "used", "free", "size", "to move", "errors", "problem")
+_HOUR_MINUTES = 60
+_DAEMON_COLUMNS = ("daemon", "node", "state", "passes", "last", "elapsed", "jobs", "failures", "counts")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add_cluster(parser)
+    parser.add_argument("--json", action="store_true", help="print one JSON object (with --watch: one per line)")
+    parser.add_argument(
+        "--watch",
+        nargs="?",
+        type=_seconds,
+        const=WATCH_S,
+        metavar="SECONDS",
+        help=f"refresh at this interval until Ctrl-C (default: {WATCH_S:g})",
+    )
+    parser.add_argument("--requests", action="store_true", help="show requests, errors and bytes for the last 24 hours")
+    parser.add_argument("--all", action="store_true", help="query and report on all nodes of the cluster")
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    with _source(arguments, terminal) as source:
+        return _print_status(source, arguments, terminal)
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """The functions that fetch a cluster's status, locally or through a console. All of them raise CommandError.
+
+    node: Returns status_json() for one directory.
+    cluster: Returns cluster_report().
+    day: Returns the hourly request statistics of the last 24 hours, and messages about nodes that are not included.
+    """
+
+    node: Callable[[], Mapping[str, Any]]
+    cluster: Callable[[], Mapping[str, Any]]
+    day: Callable[[], tuple[Sequence[Mapping[str, Any]], Sequence[str]]]
+
+
+@contextmanager
+def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Source]:
+    if isinstance(arguments.directory, Path):
+        directory = existing(arguments)
+        yield Source(
+            partial(_node, directory), partial(_cluster, directory), partial(_day, directory, is_whole=arguments.all)
+        )
+        return
+    # These imports are deferred, because the status of a local directory needs none of their dependencies.
+    from objstore.admin.remote.reports import remote_cluster_report, remote_day, remote_node_status
+    from objstore.cli.cluster.console_login import console_of
+
+    with console_of(arguments, terminal) as console:
+        assert console is not None, "it is an address"
+        yield Source(
+            partial(remote_node_status, console),
+            partial(remote_cluster_report, console),
+            partial(remote_day, console, _HOUR_MINUTES),
+        )
+
+
+def _node(directory: ClusterDirectory) -> Mapping[str, Any]:
+    status: Mapping[str, Any] = result_of(partial(status_json, directory, ask_supervisor(directory, {"do": "status"})))
+    return status
+
+
+def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
+    # This import is deferred, because it loads the whole agent protocol.
+    from objstore.admin.reports.cluster_report import cluster_report
+
+    ask_supervisor(directory, {"do": "status"})
+    report: Mapping[str, Any] = result_of(partial(cluster_report, directory))
+    return report
+
+
+def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mapping[str, Any]], Sequence[str]]:
+    if not is_whole:
+        return request_day(directory, time.time(), _HOUR_MINUTES), ()
+    day, problems = cluster_day(directory, time.time(), _HOUR_MINUTES)
+    return day, [f"requests of {name} are not included: {problem}" for name, problem in problems.items()]
+
+
+def _print_status(source: Source, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if arguments.requests:
+        return _print_requests(source, terminal, arguments.json)
+    print_once = partial(look_at_all, source.cluster) if arguments.all else partial(look, source.node)
+    if arguments.watch is None:
+        return print_once(terminal, arguments.json)
+    is_screen = terminal.stdout.isatty() and not arguments.json
+
+    def again() -> int:
+        if is_screen:
+            terminal.stdout.write(_CLEAR)
+        return print_once(terminal, arguments.json, indent=None)
+
+    return watch(again, partial(time.sleep, arguments.watch))
+
+
+def _print_requests(source: Source, terminal: Terminal, as_json: bool) -> int:
+    day, notes = source.day()
+    for note in notes:
+        terminal.complain(note)
+    if as_json:
+        terminal.say(json.dumps(day, indent=2))
+        return OK
+    rows = [_request_row(span) for span in day if span["minutes"]]
+    for line in table(rows, _REQUEST_COLUMNS):
+        terminal.say(line)
+    return OK
+
+
+def _request_row(span: Mapping[str, Any]) -> dict[str, Any]:
+    p50, p99 = (None if span[name] is None else f"{span[name] * 1000:.0f} ms" for name in ("median_s", "slow_s"))
+    return {
+        "from (UTC)": time.strftime("%Y-%m-%d %H:%M", time.gmtime(span["began_s"])),
+        "requests": str(span["requests"]),
+        "4xx": str(span["refused"]),
+        "5xx": str(span["failed"]),
+        "p50": p50,
+        "p99": p99,
+        "received": bytes_shown(span["received_bytes"], True),
+        "sent": bytes_shown(span["sent_bytes"], True),
+    }
+
+
+def watch(again: Callable[[], int], pause: Callable[[], None]) -> int:
+    """Calls again() repeatedly until Ctrl-C, which is the normal way to stop. Returns the last exit code."""
+    code = OK
+    try:
+        while True:
+            code = again()
+            pause()
+    except KeyboardInterrupt:
+        return code
+
+
+def look(node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2) -> int:
+    """Prints the status of one directory's nodes and returns the exit code. `node` is StatusSource.node."""
+    status = node()
+    worst = Verdict(status["verdict"])
+    if as_json:
+        terminal.say(json.dumps(status, indent=indent))
+        return EXIT_CODES[worst]
+    terminal.say(f"{status['directory']}: {status['state']}")
+    for line in table(status["processes"]):
+        terminal.say(line)
+    if status["daemons"]:
+        terminal.say()
+        for line in table([shown(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
+            terminal.say(line)
+    terminal.say()
+    for line in (*_consistency_lines(status), *verdict_lines(worst, reasons_of(status))):
+        terminal.say(line)
+    return EXIT_CODES[worst]
+
+
+def look_at_all(
+    cluster: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2
+) -> int:
+    """Prints the status of all nodes, as in the console, and returns the exit code.
+
+    `cluster` is StatusSource.cluster.
+    """
+    found = cluster()
+    worst = Verdict(found["verdict"])
+    if as_json:
+        terminal.say(json.dumps(found, indent=indent))
+        return EXIT_CODES[worst]
+    for line in table([_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]], _DRIVE_COLUMNS):
+        terminal.say(line)
+    terminal.say()
+    for line in (*_consistency_lines(found), *verdict_lines(worst, reasons_of(found))):
+        terminal.say(line)
+    return EXIT_CODES[worst]
+
+
+def reasons_of(found: Mapping[str, Any]) -> list[Reason]:
+    """Parses the reasons in a JSON report."""
+    return [Reason(Verdict(each["severity"]), each["what"], each["node"], each["text"]) for each in found["reasons"]]
+
+
+def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
+    """Returns the lines about consistency, or [] if the report is from a console whose release does not include
+    them."""
+    sentences = found.get("consistency", ())
+    return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(sentences)]
+
+
+def verdict_lines(worst: Verdict, found: Sequence[Reason]) -> list[str]:
+    """Returns the lines with the health and its first reasons.
+
+    They are printed last, where the operator looks first.
+    """
+    assurance = ". No data is known to be at risk." if worst is Verdict.DEGRADED else ""
+    lines = [f"Health: {worst.value}{assurance}"]
+    lines += [
+        f"  {'At risk' if reason.severity is Verdict.DATA_AT_RISK else 'Degraded'}: {reason.text}"
+        for reason in found[:REASONS_SHOWN]
+    ]
+    if len(found) > REASONS_SHOWN:
+        lines.append(f"  … and {len(found) - REASONS_SHOWN} more; --json lists them all")
+    return lines
+
+
+def _seconds(text: str) -> float:
+    value = float(text)
+    if not 0.1 <= value <= 86_400:
+        raise ValueError(text)
+    return value
+
+
+def shown(row: Mapping[str, Any], now_s: float) -> dict[str, Any]:
+    """Formats a daemon's row for display. A row from another release may lack some fields.
+
+    last: How long ago the last pass began.
+    counts: What the daemon did in that pass. For the reaper and the reconciler, this is shown nowhere else.
+    """
+    started, elapsed, counts = row.get("started"), row.get("elapsed"), row.get("counts")
+    found = counts.items() if isinstance(counts, dict) else ()
+    return {
+        **row,
+        "last": f"{max(0.0, now_s - started):.0f} s ago" if isinstance(started, int | float) else "never",
+        "elapsed": f"{elapsed:.1f} s" if isinstance(elapsed, int | float) else None,
+        "failures": row.get("failures"),
+        "counts": [f"{name}={count}" for name, count in sorted(found) if count and name != FAILURES],
+    }
+
+
+def table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str] = _COLUMNS) -> list[str]:
+    """Formats rows as aligned columns below a heading."""
+    cells = [tuple(columns)] + [tuple(_cell(row.get(column)) for column in columns) for row in rows]
+    widths = [max(len(line[index]) for line in cells) for index in range(len(columns))]
+    return ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in cells]
+
+
+def _cell(value: Any) -> str:
+    if isinstance(value, list):
+        value = ",".join(map(str, value))
+    return "-" if value in (None, "") else str(value)
+
+
+def _drive_row(node: Mapping[str, Any], drive: Mapping[str, Any]) -> dict[str, Any]:
+    row = {"node": node["name"], "state": node["state"], "drive": drive["name"]}
+    if drive["problem"]:
+        return {**row, "problem": drive["problem"]}
+    size, free = drive["size_bytes"], drive["free_bytes"]
+    return {
+        **row,
+        "used": f"{100 * (size - free) / max(size, 1):.0f} %",
+        "free": bytes_shown(free, True),
+        "size": bytes_shown(size, True),
+        "to move": drive["leaving"] or None,
+        "errors": drive.get("errors") or None,
+    }

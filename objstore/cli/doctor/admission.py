@@ -1,0 +1,59 @@
+"""The doctor's checks of which hosts may connect to the storage servers (cluster/local/peer_allowlist.py) and to
+rsync."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterator, Sequence
+
+from objstore.cli.doctor.checks import Finding
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local import rsyncd
+from objstore.cluster.local.peer_allowlist import gate_of
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile
+from objstore.runtime.net.listen import shown
+
+
+def of_admission(servers: Sequence[ServerFile]) -> Iterator[Finding]:
+    """Yields one finding if storage servers that are reachable from other hosts admit every address."""
+    open_ones = [
+        server
+        for server in servers
+        if server.node != PROXY_NODE and gate_of(server) is None and not _is_loopback(server.address[0])
+    ]
+    if open_ones:
+        where = ", ".join(f"{server.role} {shown(server.address)}" for server in open_ones[:3])
+        more = f" and {len(open_ones) - 3} more" if len(open_ones) > 3 else ""
+        yield Finding(
+            "admission",
+            f"any host that can reach these storage servers can read and write their data: {where}{more}",
+            "set admit = rings in [DEFAULT] of their files, and admit_hosts = ADDRESS … for proxies outside the rings",
+        )
+
+
+def admitted(servers: Sequence[ServerFile]) -> list[str]:
+    """Returns the addresses and networks that any local storage server admits.
+
+    "all" stands for an unrestricted server.
+    """
+    found: dict[str, None] = {}
+    for server in servers:
+        if server.node != PROXY_NODE:
+            gate = gate_of(server)
+            found |= dict.fromkeys(["all"] if gate is None else gate.addresses())
+    return list(found)
+
+
+def admitted_to_rsync(directory: ClusterDirectory) -> list[str]:
+    """Returns the addresses and networks that the directory's rsync daemon admits, or [] if none is configured."""
+    try:
+        return rsyncd.allowed((directory.etc / rsyncd.FILE_NAME).read_text(encoding="utf-8", errors="replace"))
+    except OSError:
+        return []
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False

@@ -1,0 +1,164 @@
+"""The doctor's checks of the clock, resource limits, rsync, file modes, rings and ports."""
+
+from __future__ import annotations
+
+import hashlib
+import resource
+import shutil
+import socket
+import stat
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile
+from objstore.runtime.net.listen import is_free, shown
+
+FILES_MIN = 16_384
+"""The number of connections that one worker may hold (max_clients).
+
+A server raises its own soft limit to the hard limit.
+"""
+CLOCK_WATCHED_S = 0.1
+CLOCK_STEP_MAX_S = 0.5
+EPOCH_MIN_S = 1_735_689_600
+"""1 January 2025. A clock that shows an earlier time has lost its battery."""
+CONNECT_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A problem that the doctor found.
+
+    what: A keyword for scripts.
+    text: The problem and its location.
+    fix: A one-line remedy.
+    """
+
+    what: str
+    text: str
+    fix: str
+
+
+def of_clock(
+    wall: Callable[[], float] = time.time,
+    monotonic: Callable[[], float] = time.monotonic,
+    pause: Callable[[float], None] = time.sleep,
+) -> Iterator[Finding]:
+    """Checks that the local clock is plausible and does not step during a short interval.
+
+    No other host is contacted.
+    """
+    fix = "synchronize it with chrony or systemd-timesyncd"
+    wall_s, monotonic_s = wall(), monotonic()
+    if wall_s < EPOCH_MIN_S:
+        yield Finding("clock", f"the clock shows {time.strftime('%Y-%m-%d', time.gmtime(wall_s))}", fix)
+    pause(CLOCK_WATCHED_S)
+    step_s = (wall() - wall_s) - (monotonic() - monotonic_s)
+    if abs(step_s) > CLOCK_STEP_MAX_S:
+        yield Finding("clock", f"the clock stepped by {step_s:.1f} s during the check", fix)
+
+
+def of_limits(limits: Callable[[int], tuple[int, int]] = resource.getrlimit) -> Iterator[Finding]:
+    _, hard = limits(resource.RLIMIT_NOFILE)
+    if hard != resource.RLIM_INFINITY and hard < FILES_MIN:
+        yield Finding(
+            "limits",
+            f"at most {hard} files may be open, expected {FILES_MIN} or more",
+            f"set LimitNOFILE={FILES_MIN * 4} in the systemd unit, or run ulimit -Hn {FILES_MIN * 4} before starting",
+        )
+
+
+def of_rsync(servers: Sequence[ServerFile], which: Callable[[str], str | None] = shutil.which) -> Iterator[Finding]:
+    if any(server.node != PROXY_NODE for server in servers) and which("rsync") is None:
+        yield Finding(
+            "rsync", "rsync is not installed, so replication uses ssync", "run apt install rsync, then restart"
+        )
+
+
+def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
+    """Checks that only the owner can write files with secrets, and that only the owner and the group can read them.
+
+    For a directory, the *.conf files in it are checked.
+    """
+    for path in files:
+        for file in sorted(path.glob("*.conf")) if path.is_dir() else [path]:
+            try:
+                mode = stat.S_IMODE(file.stat().st_mode)
+            except OSError:
+                continue  # The code that reads the file reports this error.
+            if mode & 0o027:
+                yield Finding(
+                    "secrets", f"{file} contains secrets but has mode {mode:04o}", f"chmod {mode & 0o750:o} {file}"
+                )
+
+
+def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
+    """Checks that all local servers use identical ring files."""
+    found: dict[str, dict[Path, str]] = {}
+    directories = sorted({server.swift_dir.resolve() for server in servers})
+    names = {path.name for directory in directories for path in directory.glob("*.ring.gz")}
+    for name in sorted(names):
+        found[name] = {directory: _digest(directory / name) for directory in directories}
+    for name, digests in found.items():
+        usual = Counter(digests.values()).most_common(1)[0][0]
+        source = next(directory for directory, digest in digests.items() if digest == usual)
+        for directory, digest in digests.items():
+            if digest != usual:
+                how = "differs from" if digest else "cannot be read, unlike"
+                yield Finding(
+                    "rings",
+                    f"{directory / name} {how} {source / name}",
+                    f"copy the correct file over the other: cp {source / name} {directory / name}",
+                )
+
+
+def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator[Finding]:
+    """Checks the servers' addresses.
+
+    If the cluster is running, every address must accept connections. If it is stopped, every address must be free. If
+    that is unknown (None), each address must be one or the other.
+    """
+    for server in servers:
+        is_listening = _accepts_connections(server.address)
+        if is_running and not is_listening:
+            yield Finding(
+                "ports",
+                f"{server.role}{_node_suffix(server)} does not respond at {shown(server.address)}",
+                "objstore status DIR",
+            )
+        elif is_running is False and not is_free(server.address):
+            yield Finding(
+                "ports",
+                f"{server.origin}: {shown(server.address)} is in use, or is not an address of this node",
+                f"find the process with: ss -ltnp 'sport = :{server.address[1]}'",
+            )
+        elif is_running is None and not is_listening and not is_free(server.address):
+            yield Finding(
+                "ports",
+                f"{server.origin}: {shown(server.address)} cannot be listened on",
+                "set bind_ip to an address of this node, as listed by: ip addr",
+            )
+
+
+def _node_suffix(server: ServerFile) -> str:
+    return "" if server.node == PROXY_NODE else f" of {server.node}"
+
+
+def _accepts_connections(address: tuple[str, int]) -> bool:
+    host, port = address
+    host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
+    try:
+        socket.create_connection((host, port), CONNECT_S).close()
+    except OSError:
+        return False
+    return True
+
+
+def _digest(path: Path) -> str:
+    try:
+        return hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()
+    except OSError:
+        return ""

@@ -1,0 +1,134 @@
+"""objstore doctor DIR: finds problems with a node or its configuration, and suggests a one-line fix for each."""
+
+from __future__ import annotations
+
+import argparse
+import dataclasses
+import json
+from collections.abc import Iterable
+from pathlib import Path
+
+from objstore.cli.cluster.arguments import directory_of
+from objstore.cli.doctor.admission import admitted, admitted_to_rsync, of_admission
+from objstore.cli.doctor.checks import Finding, of_clock, of_limits, of_modes, of_ports, of_rings, of_rsync
+from objstore.cli.doctor.clock import of_other_clocks
+from objstore.cli.doctor.clock import shown as shown_clock
+from objstore.cli.doctor.drives import of_disks
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.health.preflight import ring_problems, secret_problems
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server
+from objstore.cluster.setup.node_layout import SECRET_FILES
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.node.checks import checked
+from objstore.node.keymaster_check import keymaster_problems
+from objstore.runtime.process import control
+
+EXAMPLE = """\
+example:
+  objstore doctor ~/cluster
+  objstore doctor --conf /etc/swift --json
+
+The check writes one small file to every drive and removes it again.
+Exit codes: 0 no problems found; 1 problems found; 78 no cluster in DIR.
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory")
+    parser.add_argument(
+        "--conf", metavar="DIR", type=Path, help="this node's configuration directory, such as /etc/swift"
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object")
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if (arguments.directory is None) == (arguments.conf is None):
+        raise CommandError("expected DIR or --conf DIR", code=USAGE)
+    if arguments.conf is not None:
+        findings, allowed, clock = of_machine(arguments.conf.expanduser().resolve())
+        rsync: list[str] = []
+    else:
+        directory = directory_of(arguments)
+        if not directory.exists:
+            raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
+        findings, allowed, clock = of_directory(directory)
+        rsync = admitted_to_rsync(directory)
+    if arguments.json:
+        found = [dataclasses.asdict(each) for each in findings]
+        report = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
+        terminal.say(json.dumps(report, indent=2))
+    else:
+        if allowed:
+            terminal.say(f"storage servers admit: {' '.join(allowed)}, and this node")
+        if rsync:
+            terminal.say(f"rsync admits: {' '.join(rsync)}")
+        terminal.say(clock)
+        for each in findings:
+            terminal.say(f"{each.what}: {each.text}; {each.fix}")
+        if not findings:
+            terminal.say("no problems found")
+    return FAILED if findings else OK
+
+
+def of_directory(directory: ClusterDirectory) -> tuple[list[Finding], list[str], str]:
+    """Checks a cluster directory and returns (findings, addresses that the storage servers admit, clock
+    description)."""
+    try:
+        control.ask(directory.run, {"do": "status"})
+        is_running = True
+    except control.NotRunning:
+        is_running = False
+    servers, problems, _ = checked(directory)
+    findings = [
+        *(_configuration_findings(problems)),
+        *of_modes([directory.swift_conf, directory.proxy_conf, *(directory.etc / name for name in SECRET_FILES)]),
+        *_check_servers(servers, is_running),
+    ]
+    return findings, admitted(servers), shown_clock(servers)
+
+
+def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
+    """Checks the servers that one directory such as /etc/swift configures. The result is as for examine_directory()."""
+    if not conf.is_dir():
+        raise CommandError(f"{conf}: expected a directory with swift.conf and the servers' files")
+    servers: list[ServerFile] = []
+    problems: list[str] = []
+    for role, node in [(f"{kind}-server", "here") for kind in STORAGE_KINDS] + [("proxy-server", PROXY_NODE)]:
+        for path in (conf / f"{role}.conf", conf / f"{role}.conf.d"):
+            if path.exists():
+                try:
+                    servers.append(read_server(path, role, node))
+                    if role == "proxy-server":
+                        problems += keymaster_problems(servers[-1].ini)
+                except ConfigError as error:
+                    problems += map(str, error.problems)
+                break
+    try:
+        cluster = load_cluster(conf)
+        if not problems:
+            problems += [*ring_problems(cluster, servers), *secret_problems(cluster, servers)]
+    except ConfigError as error:
+        problems += map(str, error.problems)
+    modes = of_modes([conf / "swift.conf", conf / "proxy-server.conf"])
+    findings = [*_configuration_findings(problems), *modes, *_check_servers(servers, None)]
+    return findings, admitted(servers), shown_clock(servers)
+
+
+def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[Finding]:
+    return [
+        *of_clock(),
+        *of_other_clocks(servers),
+        *of_limits(),
+        *of_rsync(servers),
+        *of_rings(servers),
+        *of_ports(servers, is_running),
+        *of_disks(servers),
+        *of_admission(servers),
+    ]
+
+
+def _configuration_findings(problems: Iterable[str]) -> list[Finding]:
+    """Converts configuration problems to findings. Each line already states what was expected and where."""
+    return [Finding("configuration", line, "correct the file, then run: objstore config check") for line in problems]

@@ -1,0 +1,55 @@
+"""objstore expire: sets or clears the expiry time of an object."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from datetime import UTC, datetime
+
+from objstore.cli.expiry import expiry
+from objstore.cli.login import add_arguments as add_login
+from objstore.cli.objects.remote import nothing_there, place, printable, with_account
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.client.account import Account
+from objstore.client.location import Place
+from objstore.client.transfer.object_info import own_headers
+
+EXAMPLE = """\
+example:
+  objstore expire photos/draft.jpg 7d             delete the object in seven days
+  objstore expire photos/draft.jpg 2027-01-31     delete it on this date (UTC)
+  objstore expire photos/draft.jpg never
+
+The object's other metadata is preserved.
+Exit codes: 0 success; 1 failure.
+"""
+_NEVER = "never"
+_DELETE_AT = "x-delete-at"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
+    parser.add_argument("when", metavar="WHEN", help="30m, 12h, 7d, 2027-01-31, Unix seconds; or never")
+    add_login(parser)
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if not arguments.place.name:
+        raise CommandError("expire needs CONTAINER/OBJECT", code=USAGE)
+    try:
+        at_s = None if arguments.when == _NEVER else expiry(arguments.when, time.time())
+    except ValueError as error:
+        raise CommandError(f"{error}; or never", code=USAGE) from None
+    return with_account(arguments, terminal, lambda account: _expire(account, arguments.place, at_s, terminal))
+
+
+def _expire(account: Account, where: Place, at_s: int | None, terminal: Terminal) -> int:
+    headers = account.head(where.path)
+    if headers is None:
+        raise CommandError(nothing_there(where), code=FAILED)
+    # A POST replaces all metadata, so the existing headers are sent again.
+    kept = {name: value for name, value in own_headers(headers).items() if name != _DELETE_AT}
+    account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
+    when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
+    terminal.say(printable(f"{where} {when}"))
+    return OK

@@ -1,0 +1,51 @@
+"""objstore versions: lists the versions of an object, and can make an earlier version the current one."""
+
+from __future__ import annotations
+
+import argparse
+import json
+
+from objstore.cli.login import add_arguments as add_login
+from objstore.cli.objects.remote import nothing_there, place, printable, size_shown, with_account
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.client.account import Account
+from objstore.client.location import Place
+
+EXAMPLE = """\
+example:
+  objstore versions photos/2026/cat.jpg                            list the versions and their IDs, newest first
+  objstore versions photos/2026/cat.jpg --restore 1797881844.87842
+  swift post photos -H 'X-Versions-Enabled: true'                  enable versioning on a container
+
+Exit codes: 0 success; 1 no such object or version, or the request was refused.
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("place", type=place, metavar="[objstore:]CONTAINER/OBJECT")
+    parser.add_argument("--restore", metavar="ID", help="make this version the current one")
+    parser.add_argument("--json", action="store_true", help="print one JSON list")
+    add_login(parser)
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if not arguments.place.name:
+        raise CommandError("versions needs CONTAINER/OBJECT", code=USAGE)
+    return with_account(arguments, terminal, lambda account: _versions(account, arguments, terminal))
+
+
+def _versions(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    where: Place = arguments.place
+    if arguments.restore is not None:
+        account.put(where.path, query={"version-id": arguments.restore})
+    found = account.versions(where.container, where.name)
+    if not found:
+        raise CommandError(nothing_there(where), code=FAILED)
+    if arguments.json:
+        terminal.say(json.dumps(found))
+        return OK
+    for each in found:
+        size = size_shown(int(each["bytes"]), True)
+        current = "  current" if each.get("is_latest") else ""
+        terminal.say(printable(f"{each['version_id']:>16}  {each['last_modified'][:19]}  {size:>6}{current}"))
+    return OK

@@ -1,0 +1,1 @@
+"""The objstore-ring-builder command, which creates and edits rings by hand."""

@@ -1,0 +1,3 @@
+"""Standalone inspection and repair commands, such as objstore-get-nodes, objstore-object-info and
+objstore-account-audit.
+"""

@@ -1,0 +1,12 @@
+"""objstore-container-info FILE: shows the contents of one container database and where it belongs."""
+
+from __future__ import annotations
+
+import sys
+
+from objstore.cli.tools.database_info import info_main
+
+main = info_main("container")
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,99 @@
+"""The information about a remote object that a transfer needs before it reads or replaces the object."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from decimal import Decimal
+
+from objstore.client.account import Account, Row
+from objstore.client.location import Place
+from objstore.client.transfer.segments import Piece, read_manifest
+
+MTIME = "X-Object-Meta-Mtime"
+"""The source file's modification time, in fractional seconds. python-swiftclient and rclone use the same header."""
+_MANIFEST = {"multipart-manifest": "get"}
+_MD5 = re.compile("[0-9a-f]{32}")
+_SECONDS = re.compile(r"-?[0-9]{1,10}(\.[0-9]{1,12})?", re.ASCII)
+_OWN = frozenset({
+    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
+    "x-delete-at", "x-robots-tag",
+})  # fmt: skip
+_META = "x-object-meta-"
+_VERSIONS = ("x-versions-enabled", "x-versions-location", "x-history-location")
+
+
+@dataclass(frozen=True, slots=True)
+class Facts:
+    """The size, ETag and kind of a remote object.
+
+    etag: The ETag without quotes, or '' if there is none. For a manifest it is the MD5 of the segments' ETags.
+    is_joined: The object is a dynamic large object, which has no list of its segments.
+    is_sure: The values come from the object itself. In a listing, symlinks and large objects may look like plain
+    objects.
+    """
+
+    size_bytes: int
+    etag: str
+    is_manifest: bool = False
+    is_joined: bool = False
+    is_sure: bool = False
+    headers: Mapping[str, str] | None = None
+
+    @property
+    def md5(self) -> str:
+        """The MD5 of the content, or '' if it is unknown."""
+        is_plain = not self.is_manifest and not self.is_joined
+        return self.etag if is_plain and _MD5.fullmatch(self.etag) else ""
+
+
+def facts_of_row(row: Row) -> Facts:
+    return Facts(row.size_bytes, row.etag, row.is_manifest)
+
+
+def facts_of_answer(headers: Mapping[str, str], size_bytes: int | None = None) -> Facts:
+    """Returns the information in the headers of a response to HEAD or GET."""
+    length = headers.get("content-length", "")
+    return Facts(
+        size_bytes if size_bytes is not None else int(length) if length.isdigit() else 0,
+        headers.get("etag", "").strip('"'),
+        headers.get("x-static-large-object", "").lower() in ("true", "1"),
+        "x-object-manifest" in headers,
+        is_sure=True,
+        headers=headers,
+    )
+
+
+def look(account: Account, place: Place) -> Facts | None:
+    """Returns the information about an object, or None if it does not exist. Raises ClientError."""
+    headers = account.head(place.path)
+    return facts_of_answer(headers) if headers is not None else None
+
+
+def pieces_of(account: Account, place: Place) -> list[Piece]:
+    """Returns the segments of a static large object. Raises ClientError."""
+    return read_manifest(account.get(place.path, _MANIFEST).body)
+
+
+def own_headers(headers: Mapping[str, str]) -> dict[str, str]:
+    """Returns the headers of an object that its owner has set. `headers` must have lower-case names.
+
+    A copy or a POST loses these headers unless it sends them again.
+    """
+    return {name: value for name, value in headers.items() if name in _OWN or name.startswith(_META)}
+
+
+def keeps_versions(container: Mapping[str, str]) -> bool:
+    """Returns whether the container with these headers keeps objects readable after they are replaced or deleted."""
+    return any(container.get(name, "").lower() not in ("", "false") for name in _VERSIONS)
+
+
+def mtime_text(mtime_ns: int) -> str:
+    return f"{mtime_ns // 1_000_000_000}.{mtime_ns % 1_000_000_000 // 1000:06d}"
+
+
+def mtime_ns_of(headers: Mapping[str, str]) -> int | None:
+    """Returns the modification time of the file that an object was copied from, or None if it is not recorded."""
+    text = headers.get(MTIME.lower(), "")
+    return int(Decimal(text) * 1_000_000_000) if _SECONDS.fullmatch(text) else None

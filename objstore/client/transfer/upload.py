@@ -1,0 +1,261 @@
+"""The upload of one file.
+
+1. If the destination already has the same size and checksum, the upload is skipped.
+2. A file of up to one segment is sent with its MD5 as the ETag, so that the cluster never stores a corrupted body.
+3. A larger file is sent as segments, several at a time. Segments that an interrupted upload has left with the same MD5
+   are not sent again. The manifest, which lists the segments and their MD5s, follows only if the file is unchanged.
+4. The segments of the replaced object are deleted if this client created them and nothing else can read them. They stay
+   if the container keeps versions, or if another client has written the object in the meantime.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from objstore.client.account import Account
+from objstore.client.errors import ClientError, Refused
+from objstore.client.location import Place
+from objstore.client.transfer import object_info
+from objstore.client.transfer.file_content import FileChanged, FileRegion, md5_of
+from objstore.client.transfer.local_tree import LocalFile
+from objstore.client.transfer.object_info import Facts, facts_of_answer, keeps_versions, pieces_of
+from objstore.client.transfer.segments import (
+    SEGMENT_BYTES,
+    SEGMENTS_MAX,
+    Cut,
+    Piece,
+    cut,
+    manifest_body,
+    manifest_etag,
+    segments_prefix,
+)
+from objstore.client.transfer.workers import Done, Kind, Workers
+from objstore.http.status import HTTPStatus
+from objstore.runtime.media_types import guess_media_type
+
+OBJECT_BYTES_MAX = (5 << 30) + 2
+_ANY_TYPE = "application/octet-stream"
+_MANIFEST_PUT = {"multipart-manifest": "put"}
+
+
+@dataclass(frozen=True, slots=True)
+class UploadOptions:
+    """The options of an upload.
+
+    segment_bytes: Larger files are split into segments.
+    always: Uploads a file even if the destination appears to be identical.
+    keeps_segments: Keeps the segments of a replaced object.
+    """
+
+    segment_bytes: int = SEGMENT_BYTES
+    always: bool = False
+    keeps_segments: bool = False
+
+
+class Containers:
+    """The containers that a copy writes to. Each is checked once, and is created if it is missing."""
+
+    def __init__(self, account: Account) -> None:
+        self._account = account
+        self._lock = threading.Lock()
+        self._known: dict[str, Mapping[str, str]] = {}
+        self.made: list[str] = []
+
+    def ensure(self, name: str, like: str = "") -> Mapping[str, str]:
+        """Returns a container's headers, and creates the container if necessary.
+
+        like: A container whose storage policy and read ACL a new container copies.
+        """
+        with self._lock:
+            if name not in self._known:
+                self._known[name] = self._head_or_create(name, self._known.get(like, {}))
+            return self._known[name]
+
+    def _head_or_create(self, name: str, like: Mapping[str, str]) -> Mapping[str, str]:
+        try:
+            headers = self._account.head(f"/{name}")
+        except Refused as error:
+            if error.status != HTTPStatus.FORBIDDEN:
+                raise
+            headers = {}  # The container may be write-only. The PUT of the object will show that.
+        if headers is not None:
+            return headers
+        inherited = {key: like[key] for key in ("x-storage-policy", "x-container-read") if like.get(key)}
+        self._account.put(f"/{name}", headers=inherited)
+        self.made.append(name)
+        return self._account.head(f"/{name}") or {}
+
+
+class Uploader:
+    def __init__(self, account: Account, workers: Workers, options: UploadOptions) -> None:
+        self.account = account
+        self.workers = workers
+        self.options = options
+        self.containers = Containers(account)
+
+    def upload(self, file: LocalFile, to: Place, there: Facts | None) -> Done:
+        """Uploads a file. `there` describes the existing destination, if known. Raises ClientError or OSError."""
+        descriptor = os.open(file.path, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            return _Upload(self, file, to, there, descriptor).run()
+        finally:
+            os.close(descriptor)
+
+
+class _Upload:
+    def __init__(self, owner: Uploader, file: LocalFile, to: Place, existing: Facts | None, descriptor: int) -> None:
+        self._owner = owner
+        self._account = owner.account
+        self._file = file
+        self._to = to
+        self._existing = existing
+        self._descriptor = descriptor
+        self._initial_stat = os.fstat(descriptor)
+        self._size = self._initial_stat.st_size
+        self._md5 = ""
+
+    def run(self) -> Done:
+        if self._existing is not None and not self._owner.options.always and self._is_identical(self._existing):
+            return Done(Kind.SKIPPED, self._file.path, str(self._to), self._size)
+        container = self._owner.containers.ensure(self._to.container)
+        old = self._old_segments(container)
+        if self._size <= min(self._owner.options.segment_bytes, self._object_bytes_max):
+            etag = self._put_whole()
+        else:
+            etag = self._put_segments()
+        if old:
+            self._remove(old, etag)
+        return Done(Kind.COPIED, self._file.path, str(self._to), self._size)
+
+    @property
+    def _object_bytes_max(self) -> int:
+        return self._account.limit("swift", "max_file_size", OBJECT_BYTES_MAX)
+
+    def _hash(self, start: int, size_bytes: int) -> str:
+        return md5_of(self._descriptor, start, size_bytes, self._account.session.check)
+
+    def _is_identical(self, existing: Facts) -> bool:
+        """Returns whether the cluster already has exactly this content."""
+        if existing.size_bytes != self._size:
+            return False
+        if existing.md5:
+            self._md5 = self._hash(0, self._size)
+            return self._md5 == existing.md5
+        if not existing.is_manifest:
+            return False
+        parts = pieces_of(self._account, self._to)
+        if sum(part.size_bytes for part in parts) != self._size or not all(part.etag for part in parts):
+            return False
+        return all(self._hash(part.start, part.size_bytes) == part.etag for part in parts)
+
+    # Single objects
+
+    def _put_whole(self) -> str:
+        """Uploads the file as one object, and returns its ETag."""
+        etag = self._md5 or self._hash(0, self._size)
+        body = FileRegion(self._descriptor, 0, self._size, self._owner.workers.progress.counter())
+        with self._owner.workers.slots:
+            try:
+                response = self._account.put(self._to.path, body, {**self._headers(), "ETag": etag})
+            except Refused as error:
+                raise self._changed(error) from None
+        self._compare(response.headers, etag)
+        return etag
+
+    # Large objects
+
+    def _put_segments(self) -> str:
+        """Uploads the file as a static large object, and returns its ETag."""
+        if "slo" not in self._account.info:
+            raise ClientError(f"{self._size} bytes is too large for one object, and large objects are not enabled")
+        segments = self._to.segments_container
+        self._owner.containers.ensure(segments, like=self._to.container)
+        plan = self._plan()
+        existing = {row.name: row for row in self._account.objects(segments, plan.prefix, is_unseen_empty=True)}
+        count = self._owner.workers.progress.counter()
+
+        def one(start: int) -> Piece:
+            name, size = plan.name_at(start), plan.size_at(start)
+            etag = self._hash(start, size)
+            row = existing.get(name)
+            path = Place(segments, name).path
+            if row is not None and (row.size_bytes, row.etag) == (size, etag):
+                count(size)
+            else:
+                self._account.put(path, FileRegion(self._descriptor, start, size, count), {"ETag": etag})
+            return Piece(start, size, etag, path)
+
+        try:
+            parts = self._owner.workers.pieces(list(plan.starts), one)
+        except Refused as error:
+            raise self._changed(error) from None
+        self._check_unchanged()
+        etag = manifest_etag(parts)
+        headers = {**self._headers(), "ETag": etag}
+        response = self._account.put(self._to.path, manifest_body(parts), headers, _MANIFEST_PUT)
+        self._compare(response.headers, etag)
+        return etag
+
+    def _plan(self) -> Cut:
+        return cut(
+            self._to,
+            self._size,
+            str(self._initial_stat.st_mtime_ns),
+            self._owner.options.segment_bytes,
+            self._account.limit("slo", "max_manifest_segments", SEGMENTS_MAX),
+            self._object_bytes_max,
+        )
+
+    # Shared steps
+
+    def _headers(self) -> dict[str, str]:
+        kind = guess_media_type(self._to.name) or _ANY_TYPE
+        return {"Content-Type": kind, object_info.MTIME: object_info.mtime_text(self._initial_stat.st_mtime_ns)}
+
+    def _check_unchanged(self) -> None:
+        now = os.fstat(self._descriptor)
+        if (now.st_size, now.st_mtime_ns) != (self._initial_stat.st_size, self._initial_stat.st_mtime_ns):
+            raise FileChanged("the file changed during the copy; copy it again")
+
+    def _changed(self, error: Refused) -> ClientError:
+        """Returns the error to raise for a refused PUT. A checksum mismatch may mean that the file has changed."""
+        if error.status == HTTPStatus.UNPROCESSABLE_ENTITY:
+            self._check_unchanged()
+        return error
+
+    def _compare(self, headers: Mapping[str, str], etag: str) -> None:
+        stored = headers.get("etag", "").strip('"')
+        if stored and stored != etag:
+            raise ClientError(f"{self._to}: stored with ETag {stored}, expected {etag}; copy it again")
+
+    # Segments of the replaced object
+
+    def _old_segments(self, container: Mapping[str, str]) -> list[str]:
+        """Returns the paths of the object's current segments, if they may be deleted when it is replaced."""
+        if self._owner.options.keeps_segments or keeps_versions(container):
+            return []
+        if self._existing is None or not self._existing.is_manifest:
+            return []
+        own_prefix = Place(self._to.segments_container, segments_prefix(self._to.name)).path
+        return [part.path for part in pieces_of(self._account, self._to) if part.path.startswith(own_prefix)]
+
+    def _remove(self, old: list[str], etag: str) -> None:
+        """Deletes old segments on a best-effort basis, because leftovers only waste space.
+
+        Does nothing if another client has written the object since, because its manifest may use these segments.
+        """
+        try:
+            headers = self._account.head(self._to.path)
+            if headers is None or facts_of_answer(headers).etag != etag:
+                return
+            now = set()
+            if facts_of_answer(headers).is_manifest:
+                now = {part.path for part in pieces_of(self._account, self._to)}
+            for path in old:
+                if path not in now:
+                    self._account.delete(path)
+        except ClientError:
+            return

@@ -1,0 +1,169 @@
+"""The agent's WSGI application: authentication, limits on body sizes, and the mapping of errors to responses.
+
+    GET  /healthcheck        any client; returns "OK"
+    POST /v1/join            a client that presents a join token
+    everything else          members, by signature (cluster/trust/signature.py)
+
+The signature is verified before any of the body is read. Bodies are JSON or packed rings (cluster/state/ring_pack.py).
+An error response has a status and the body {"error": text}. The text never contains a secret.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from objstore.cluster.agent.admission import TooManyGuesses
+from objstore.cluster.agent.service import Agent
+from objstore.cluster.rebalance.coordinator import ForeignRing, VersionConflict
+from objstore.cluster.rebalance.device_changes import ChangeRefused
+from objstore.cluster.rebalance.messages import refusal
+from objstore.cluster.state.membership import NotHolder
+from objstore.cluster.state.ring_pack import BYTES_MAX
+from objstore.cluster.trust.signature import NotSigned, UnknownKey, is_digest_of
+from objstore.cluster.trust.token_store import TokenRefused
+from objstore.config.errors import ConfigError
+from objstore.core.errors import BadRequest, BodyTooLarge, DomainError
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import RAW_TARGET, Environ, StartResponse
+from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, TEXT, Response
+
+_SMALL = 4096
+_MEMBERS = 1 << 20
+_CHANGE = 16 << 20
+_OCTETS = "application/octet-stream"
+_log = logging.getLogger("objstore.agent")
+
+InThread = Callable[[Callable[[], bytes]], bytes]
+"""Runs a blocking call in a native thread, and returns its result or raises its exception."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Route:
+    """One route of the agent.
+
+    call: The Agent method that handles the request.
+    body_max: The maximum size of the request body in bytes.
+    content_type: The content type of the response.
+    """
+
+    call: Callable[[Agent, bytes], bytes]
+    body_max: int
+    content_type: str = JSON
+
+
+ROUTES = {
+    ("POST", "/v1/nodes"): _Route(Agent.admit, 1 << 18),
+    ("POST", "/v1/tokens"): _Route(Agent.new_token, _SMALL),
+    ("POST", "/v1/plan"): _Route(Agent.plan, _CHANGE),
+    ("POST", "/v1/apply"): _Route(Agent.apply, _CHANGE, _OCTETS),
+    ("POST", "/v1/push"): _Route(Agent.push, _SMALL),
+    ("POST", "/v1/steps"): _Route(Agent.pause, _SMALL),
+    ("POST", "/v1/rotate"): _Route(Agent.rotate_key, _SMALL),
+    ("PUT", "/v1/key"): _Route(Agent.adopt_key, _SMALL),
+    ("POST", "/v1/here"): _Route(Agent.greet, _SMALL),
+    ("POST", "/v1/round"): _Route(Agent.receive_round, _MEMBERS),
+    ("POST", "/v1/handover"): _Route(Agent.hand_over, _SMALL),
+    ("POST", "/v1/holder"): _Route(Agent.take_over, _SMALL),
+    ("GET", "/v1/facts"): _Route(Agent.facts, 0),
+    ("GET", "/v1/version"): _Route(Agent.version, 0),
+    ("GET", "/v1/members"): _Route(Agent.members, 0),
+    ("PUT", "/v1/members"): _Route(Agent.adopt_members, _MEMBERS),
+    ("POST", "/v1/drives/look"): _Route(Agent.look, 1 << 18),
+    ("POST", "/v1/drives/ready"): _Route(Agent.prepare, _SMALL),
+    ("PUT", "/v1/token-key"): _Route(Agent.put_token_key, _SMALL),
+    ("PUT", "/v1/users"): _Route(Agent.change_user, 1 << 15),
+    ("PUT", "/v1/access-keys"): _Route(Agent.put_access_keys, 1 << 19),
+    ("GET", "/v1/reports/status"): _Route(lambda agent, _: agent.report("status"), 0),
+    ("GET", "/v1/reports/requests"): _Route(lambda agent, _: agent.report("requests"), 0),
+    ("GET", "/v1/rings"): _Route(Agent.rings, 0, _OCTETS),
+    ("PUT", "/v1/rings"): _Route(Agent.install, BYTES_MAX),
+    ("PUT", "/v1/rings/forced"): _Route(Agent.install_by_force, BYTES_MAX),
+}
+_HEALTH = ("GET", "/healthcheck")
+_JOIN = ("POST", "/v1/join")
+
+
+class AgentApp:
+    def __init__(self, agent: Agent, in_thread: InThread) -> None:
+        self._agent = agent
+        self._in_thread = in_thread
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        request = Request(environ)
+        try:
+            response = self._respond(request, (request.method, environ[RAW_TARGET]))
+        except Exception as error:  # The request boundary.
+            response = _error(error, request)
+        return response(environ, start_response)
+
+    def _respond(self, request: Request, route_key: tuple[str, str]) -> Response:
+        if route_key == _HEALTH:
+            return Response(HTTPStatus.OK, {"content-type": TEXT}, b"OK")
+        if route_key == _JOIN:
+            body, address = _body(request, _SMALL), str(request.environ.get("REMOTE_ADDR", ""))
+            return Response(
+                HTTPStatus.OK, {"content-type": JSON}, self._in_thread(lambda: self._agent.join(body, address))
+            )
+        _, digest = self._agent.verifier.sender(*route_key, dict(request.headers()))
+        route = ROUTES.get(route_key)
+        if route is None:
+            return _error_response(
+                HTTPStatus.NOT_FOUND, "this agent does not support the request; it may be running an older release"
+            )
+        body = _body(request, route.body_max)
+        if not is_digest_of(digest, body):
+            raise NotSigned("the body does not match the signed digest")
+        result = self._in_thread(lambda: route.call(self._agent, body))
+        return Response(HTTPStatus.OK, {"content-type": route.content_type}, result)
+
+
+def _body(request: Request, limit: int) -> bytes:
+    """Reads the request body. Raises BodyTooLarge as soon as it exceeds the limit."""
+    length = request.content_length
+    if length is not None and length > limit:
+        raise BodyTooLarge(limit)
+    body = request.body.read(limit + 1)
+    if len(body) > limit:
+        raise BodyTooLarge(limit)
+    return body
+
+
+def _error(error: Exception, request: Request) -> Response:
+    if isinstance(error, VersionConflict | ChangeRefused | ForeignRing):
+        return Response(HTTPStatus.CONFLICT, {"content-type": JSON}, refusal(error))
+    status = _STATUS.get(type(error))
+    if status is not None or isinstance(error, BadRequest):
+        return _error_response(status or HTTPStatus.BAD_REQUEST, str(error))
+    if isinstance(error, OSError):
+        _log.error("method=%s path=%r: %s", request.method, request.path, error)
+        return _error_response(
+            HTTPStatus.INSUFFICIENT_STORAGE, f"the agent cannot access its files: {error.strerror or error}"
+        )
+    if isinstance(error, ConfigError):
+        return _error_response(
+            HTTPStatus.SERVICE_UNAVAILABLE, f"this node's configuration is invalid: {error.problems[0]}"
+        )
+    if isinstance(error, DomainError):
+        return _error_response(status_of(error) or HTTPStatus.CONFLICT, str(error))
+    _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
+    return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; see the agent's log")
+
+
+_STATUS: dict[type[Exception], int] = {
+    NotSigned: HTTPStatus.UNAUTHORIZED,
+    UnknownKey: HTTPStatus.FORBIDDEN,
+    TokenRefused: HTTPStatus.FORBIDDEN,
+    TooManyGuesses: HTTPStatus.TOO_MANY_REQUESTS,
+    NotHolder: HTTPStatus.CONFLICT,
+}
+
+
+def _error_response(status: int, text: str) -> Response:
+    """Returns an error response whose text is one printable line."""
+    line = "".join(character if character.isprintable() else " " for character in text)[:4000]
+    return Response(status, {"content-type": JSON}, json.dumps({"error": line}).encode())

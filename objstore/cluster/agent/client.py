@@ -1,0 +1,158 @@
+"""The client with which commands on any node send changes of drives, rings and members to the ring coordinator.
+
+connect() reads DIR/etc, where the members file names the coordinator and the cluster key signs the requests. The local
+agent keeps that file up to date, so a command connects to the coordinator directly instead of through its agent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from objstore.cluster.agent.rpc import ASK_S, PLAN_S, AccessKeyLine, Calls, Refusing, TokenKey, UserLine, peer_of
+from objstore.cluster.agent.service import own_membership
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.rebalance.changes import Change
+from objstore.cluster.rebalance.local_drives import Look
+from objstore.cluster.rebalance.messages import asked, plan_of
+from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.node_state import ClusterFacts
+from objstore.cluster.state.ring_manifest import RingSet
+from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
+from objstore.cluster.strict_json import Fields
+from objstore.cluster.trust.channel import ChannelError, Peer
+from objstore.cluster.trust.cluster_key import KeyRing
+from objstore.runtime.disk.fs import Fs
+
+
+class HolderClient:
+    """A Planner (cluster/rebalance/coordinator.py) that runs on whichever node is the coordinator.
+
+    In addition to a Planner's errors, every method raises ChannelError if the peer does not respond or refuses. The
+    message is meant for the user.
+    """
+
+    def __init__(self, members: Members, me: Member, calls: Calls) -> None:
+        self.members = members
+        self.me = me
+        self._calls = calls
+
+    @property
+    def is_holder(self) -> bool:
+        """Whether this node is the coordinator."""
+        return self.members.holder == self.me.id
+
+    @property
+    def holder(self) -> Peer:
+        return peer_of(self.members.holding)
+
+    @contextmanager
+    def _at_coordinator(self) -> Iterator[Peer]:
+        """Yields the coordinator's address. If the coordinator is unreachable, adds its name and the next step to the
+        error."""
+        try:
+            yield self.holder
+        except Refusing:
+            raise
+        except ChannelError as error:
+            raise ChannelError(
+                f"{error}; that is the ring coordinator, {self.members.holding.name}; start it, or if it is "
+                "permanently lost, run this on the node that should replace it: objstore node holder DIR --lost"
+            ) from None
+
+    def version(self) -> int:
+        with self._at_coordinator() as coordinator:
+            body = self._calls.body_of(coordinator, "GET", "/v1/version", timeout_s=PLAN_S)
+        return Fields.parse(body, "response").number("version")
+
+    def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
+        body = asked(change, usage)
+        with self._at_coordinator() as coordinator:
+            return plan_of(
+                self._calls.body_of(coordinator, "POST", "/v1/plan", body, timeout_s=PLAN_S, answer_max=BYTES_MAX)
+            )
+
+    def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet:
+        """Applies a change. Raises VersionConflict, ChangeRefused or ForeignRing. After a ChannelError the change may
+        or may not have been applied."""
+        body = asked(change, usage, expected_version)
+        with self._at_coordinator() as coordinator:
+            response = self._calls.body_of(
+                coordinator, "POST", "/v1/apply", body, timeout_s=PLAN_S, answer_max=BYTES_MAX
+            )
+        return unpacked(response)[1]
+
+    def facts(self, timeout_s: float = ASK_S) -> ClusterFacts:
+        """Returns the coordinator's view of all nodes."""
+        with self._at_coordinator() as coordinator:
+            return self._calls.facts(coordinator, timeout_s)
+
+    def local_facts(self, timeout_s: float) -> ClusterFacts:
+        """Returns the view that this node's agent last received from the coordinator."""
+        return self._calls.facts(peer_of(self.me), timeout_s)
+
+    def push(self, *, is_forced: bool) -> ClusterFacts:
+        """Pushes the coordinator's rings to every node now and returns the resulting view. With `is_forced`, the rings
+        also replace files that were copied by hand."""
+        with self._at_coordinator() as coordinator:
+            return self._calls.push_all(coordinator, is_forced=is_forced)
+
+    def pause(self, *, is_paused: bool) -> None:
+        """Pauses or resumes the automatic steps of changes."""
+        with self._at_coordinator() as coordinator:
+            self._calls.pause(coordinator, is_paused=is_paused)
+
+    def change_user(self, node: Member, line: UserLine) -> None:
+        """Adds, changes or removes a user of one node's proxy."""
+        self._calls.change_user(peer_of(node), line)
+
+    def put_access_keys(self, node: Member, lines: Sequence[AccessKeyLine]) -> None:
+        """Sends new or revoked access keys to one node's proxy."""
+        self._calls.put_access_keys(peer_of(node), lines)
+
+    def report(self, node: Member, name: str) -> Fields:
+        """Returns a report of any node. See AgentRpc.report()."""
+        return self._calls.report(peer_of(node), name)
+
+    def look(self, node: Member, held: Sequence[str], new: str) -> Look:
+        """Inspects drives of any node."""
+        return self._calls.look(peer_of(node), held, new)
+
+    def prepare(self, node: Member, drive: str, *, may_have_data: bool) -> None:
+        """Prepares a drive of any node for addition to the rings."""
+        self._calls.prepare(peer_of(node), drive, may_have_data=may_have_data)
+
+    def put_token_key(self, node: Member, key: TokenKey) -> None:
+        """Installs a token key in one node's proxy."""
+        self._calls.put_token_key(peer_of(node), key)
+
+    def new_token(self) -> str:
+        with self._at_coordinator() as coordinator:
+            return self._calls.new_token(coordinator)
+
+    def rotate_key(self) -> str:
+        """Replaces the cluster key on all nodes, and returns a message that describes the progress."""
+        with self._at_coordinator() as coordinator:
+            return self._calls.rotate_key(coordinator)
+
+    def take_over(self, *, is_lost: bool) -> str:
+        """Makes this node the coordinator, and returns a message that describes the result."""
+        return self._calls.take_over(peer_of(self.me), is_lost=is_lost)
+
+
+def connect(directory: ClusterDirectory) -> HolderClient:
+    """Returns a client for the node in a directory.
+
+    Raises CertificateError, KeyFileError or MembersError, the last also if there is no members file (see
+    is_multi_node()).
+    """
+    membership, _ = own_membership(directory.etc, Fs())
+    assert membership.me is not None, "found by its certificate"
+    calls = Calls(KeyRing(directory.etc, Fs()).signing, membership.node_id)
+    return HolderClient(membership.members, membership.me, calls)
+
+
+def is_of_several(directory: ClusterDirectory) -> bool:
+    """Returns whether a directory is one node of a cluster whose rings are changed by the coordinator's agent."""
+    return directory.members_file.exists()

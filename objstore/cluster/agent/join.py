@@ -1,0 +1,307 @@
+"""The steps of `objstore join`, which adds this machine and its drives to a cluster as a node.
+
+1. The drives, addresses and ports are checked. Nothing has been sent yet.
+2. The token is presented over TLS that is pinned to the fingerprint in the token. The cluster's secrets are received
+   and stored in DIR/.join (mode 0700), together with the new node's identity.
+3. The drives are checked against the secrets. Data of another cluster is refused.
+4. On a request signed with the cluster key, the coordinator adds the node to the members and the rings.
+5. The rings are fetched, and DIR/.join is renamed to DIR/etc.
+
+Nothing is stored before step 2. That step uses up the token, but running the same command again resumes from DIR/.join
+without one, and the coordinator does nothing twice. If the cluster key is replaced between steps 2 and 4, the stored
+secrets are no longer valid. The same command with a new token then fetches them again for the same node.
+"""
+
+from __future__ import annotations
+
+import io
+import ipaddress
+import json
+import os
+import shutil
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import TypeVar
+
+from objstore.cluster.agent.admission import Applicant
+from objstore.cluster.agent.join_draft import DRAFT, STATE, Begun, keep, resumed, shared_and_members
+from objstore.cluster.agent.rpc import PLAN_S, Calls, Refusing, refusing
+from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.setup import drive_weights, node_layout
+from objstore.cluster.setup.drives import Drives, check_data, check_unused
+from objstore.cluster.setup.first_node import AGENT_PORT, new_id
+from objstore.cluster.setup.init import InitError, check_directory, free_port
+from objstore.cluster.setup.node_layout import Proxy, Shared
+from objstore.cluster.state import members as members_file
+from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.ring_install import InstalledRings
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.trust import certificate
+from objstore.cluster.trust.channel import Peer, exchange
+from objstore.cluster.trust.cluster_key import KEY_FILE, TEXT_MAX
+from objstore.cluster.trust.cluster_key import parse as parse_key
+from objstore.cluster.trust.join_token import Token
+from objstore.config.cluster import load_cluster
+from objstore.consistency.sync_state import withhold
+from objstore.http.status import HTTPStatus, is_success
+from objstore.ring.formats.ring_file import read as read_ring
+from objstore.ring.identity.drive_label import Label, remove_labels
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import is_free, shown
+
+T = TypeVar("T")
+_JOIN_S = 30.0
+_RESPONSE_BYTES_MAX = 8 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class JoinPlan:
+    """The options of a join.
+
+    ip: The node's address. "" selects the local address from which the coordinator is reached.
+    name: The node's name. "" selects the next free one.
+    proxy_ip: The proxy's address. "" selects the node's.
+    proxy_port: The proxy's port. 0 selects a free port, and None means no proxy.
+    weight: The weight of each drive. None applies the cluster's rule.
+    """
+
+    host: str
+    port: int
+    zone: str
+    drives: Drives
+    ip: str = ""
+    name: str = ""
+    agent_port: int = AGENT_PORT
+    base_port: int = 6200
+    proxy_ip: str = ""
+    proxy_port: int | None = 8080
+    proxy_workers: str = "2"
+    weight: int | None = None
+
+
+class JoinError(InitError):
+    """The machine has not joined the cluster. The message gives the next step."""
+
+
+class KeyReplaced(JoinError):
+    """The cluster key that was received for the token is no longer accepted."""
+
+
+def join(
+    directory: ClusterDirectory, plan: JoinPlan, token: Token | None, fs: Fs, say: Callable[[str], None]
+) -> Member:
+    """Joins this machine to a cluster and returns its entry in the members.
+
+    token: The join token. None resumes an interrupted join.
+    say: Receives progress messages, one line at a time.
+
+    Raises JoinError, DriveError, MembersError or ChannelError.
+    """
+    assert not directory.exists, "never overwrite a cluster"
+    check_directory(directory.root, fs)
+    members_file.checked_zone(plan.zone)
+    draft = directory.root / DRAFT
+    state = resumed(draft)
+    if state is None:
+        state = _begin(draft, plan, token, fs)
+        say("received the cluster's secrets")
+    else:
+        say("resuming the interrupted join; no token is needed")
+    write = _JoinSteps(directory, draft, plan, state, fs)
+    try:
+        node, members = write.admitted()
+    except KeyReplaced:
+        if token is None or token.id == state.token_id:
+            raise
+        state = _renew(draft, plan, token, state, fs)
+        say("the cluster key was replaced after the join began; received the secrets again")
+        write = _JoinSteps(directory, draft, plan, state, fs)
+        node, members = write.admitted()
+    say(f"joined as node {node.name} in zone {node.zone}, with drive weights {_shown(write.weights)}")
+    write.files(node, members)
+    return node
+
+
+def _shown(weights: dict[str, int]) -> str:
+    return ", ".join(f"{weight} ({name})" for name, weight in weights.items())
+
+
+def _begin(draft: Path, plan: JoinPlan, token: Token | None, fs: Fs) -> Begun:
+    if token is None:
+        raise JoinError("--token is missing; create one on a node of the cluster with: objstore node token DIR")
+    peer = Peer(plan.host, plan.port, token.fingerprint)
+    ip = plan.ip or _address_towards(peer)
+    _require_local(ip, plan)
+    first_port = node_layout.free_ports(ip, plan.base_port)
+    node_id, identity = new_id(), certificate.new()
+    shared, members = _redeem_token(peer, token, node_id)
+    state = Begun(node_id, ip, first_port, shared, members, identity, token.id)
+    shutil.rmtree(draft, ignore_errors=True)
+    keep(draft, state, fs)
+    return state
+
+
+def _renew(draft: Path, plan: JoinPlan, token: Token, state: Begun, fs: Fs) -> Begun:
+    """Fetches the secrets again with another token. The node keeps its identity, which the coordinator may know
+    already."""
+    shared, members = _redeem_token(Peer(plan.host, plan.port, token.fingerprint), token, state.node_id)
+    renewed = replace(state, shared=shared, members=members, token_id=token.id)
+    keep(draft, renewed, fs)
+    return renewed
+
+
+def _address_towards(peer: Peer) -> str:
+    """Returns the local address of a connection to the coordinator."""
+    response = exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=_JOIN_S)
+    return str(ipaddress.ip_address(response.local_ip.partition("%")[0]))
+
+
+def _require_local(ip: str, plan: JoinPlan) -> None:
+    """Raises JoinError."""
+    if not is_free((ip, plan.agent_port)):
+        raise JoinError(
+            f"{shown((ip, plan.agent_port))}: the address is in use or does not belong to this machine; choose "
+            "another with --ip or --agent-port"
+        )
+    if plan.proxy_port:
+        address = (plan.proxy_ip or ip, plan.proxy_port)
+        if not is_free(address):
+            raise JoinError(
+                f"{shown(address)}: the address is in use; choose another port for the proxy with --port, or use "
+                "--no-proxy"
+            )
+
+
+def _redeem_token(peer: Peer, token: Token, node_id: str) -> tuple[Shared, Members]:
+    body = json.dumps({"id": token.id, "secret": token.secret, "node": node_id}).encode()
+    response = exchange(peer, "POST", "/v1/join", {}, body, timeout_s=_JOIN_S, answer_max=_RESPONSE_BYTES_MAX)
+    if not is_success(response.status):
+        raise JoinError(str(refusing(peer, response)))
+    try:
+        return shared_and_members(Fields.parse(response.body, f"{peer}: response"))
+    except BadFields as error:
+        raise JoinError(f"{error}; the token has been used; create another with: objstore node token DIR") from None
+
+
+class _JoinSteps:
+    """Steps 3 to 5 of a join."""
+
+    def __init__(self, directory: ClusterDirectory, draft: Path, plan: JoinPlan, state: Begun, fs: Fs) -> None:
+        self._directory = directory
+        self._draft = draft
+        self._plan = plan
+        self._state = state
+        self._fs = fs
+        self._key = parse_key(state.shared.key, "key")
+        self._signing = self._key.signing
+        self._calls = Calls(lambda: self._signing, state.node_id)
+
+    @property
+    def _coordinator(self) -> Peer:
+        """The coordinator, at the address that the user gave, because the one in the members file may be unreachable
+        from here. In a resumed join this may be a different node from the one that issued the token."""
+        host, port, members = self._plan.host, self._plan.port, self._state.members
+        named = next((node for node in members.nodes if (node.ip, node.agent_port) == (host, port)), members.holding)
+        return Peer(host, port, named.fingerprint)
+
+    @property
+    def weights(self) -> dict[str, int]:
+        """Raises OSError."""
+        is_by_size = self._state.members.weights_by_size
+        weights = drive_weights.of(self._plan.drives.paths, self._plan.weight, is_by_size=is_by_size)
+        return {name: int(weight) for name, weight in weights.items()}
+
+    def admitted(self) -> tuple[Member, Members]:
+        self._clear()
+        node_layout.write_shared(self._draft, self._state.shared)
+        check_data(self._plan.drives, load_cluster(self._draft).secrets)
+        state, plan = self._state, self._plan
+        for drive in plan.drives.paths:
+            check_unused(drive, self._is_in_use)
+        applicant = Applicant(
+            state.node_id,
+            plan.name,
+            plan.zone,
+            state.ip,
+            plan.agent_port,
+            state.identity.fingerprint,
+            {kind: state.first_port + offset for offset, kind in enumerate(STORAGE_KINDS)},
+            self.weights,
+        )
+        body = self._with_any_key(
+            lambda: self._calls.body_of(self._coordinator, "POST", "/v1/nodes", applicant.to_json(), timeout_s=PLAN_S)
+        )
+        fields = Fields.parse(body, f"{self._coordinator}: response")
+        self._adopt_key(fields)
+        members = members_file.parse(fields.long_text("members", members_file.BYTES_MAX).encode())
+        node = members.by_id(state.node_id)
+        if node is None:
+            raise JoinError(f"{self._coordinator}: did not add this node to the members; run the same command again")
+        return node, members
+
+    def _is_in_use(self, label: Label) -> bool:
+        # A resumed join may have put this node's own drives into the rings already.
+        others = [node for node in self._state.members.nodes if node.id != self._state.node_id]
+        addresses = {shown((node.ip, port)) for node in others for port in node.ports.values()}
+        return label.addresses[0] in addresses and label.place in self._places_in_rings
+
+    @cached_property
+    def _places_in_rings(self) -> set[str]:
+        rings = self._with_any_key(lambda: self._calls.rings(self._coordinator))
+        devices = [device for _, data in rings.files.values() for device in read_ring(io.BytesIO(data)).devices]
+        return {f"{shown((device.ip, device.port))}/{device.device}" for device in devices if device is not None}
+
+    def _with_any_key(self, call: Callable[[], T]) -> T:
+        """Calls the coordinator with each accepted key in turn, because a rotation may be in progress. Raises
+        KeyReplaced."""
+        for key in self._key.accepted:
+            self._signing = key
+            try:
+                return call()
+            except Refusing as error:
+                if error.status != HTTPStatus.FORBIDDEN:
+                    raise
+        raise KeyReplaced(
+            "the cluster key was replaced after this join began (objstore node rotate-key), so the stored secrets "
+            "are no longer valid; create a new token with objstore node token DIR on a node of the cluster, and run "
+            "the same command with it"
+        )
+
+    def _adopt_key(self, fields: Fields) -> None:
+        """Stores the current cluster key from the response. The coordinator cannot push it to a node that is not
+        running yet."""
+        if "key" not in fields:  # The coordinator runs an older release.
+            return
+        key = parse_key(fields.long_text("key", TEXT_MAX), "key")
+        if key.stamp > self._key.stamp:
+            self._fs.replace_file(str(self._draft / KEY_FILE), f"{key.text()}\n".encode(), 0o600)
+            self._key, self._signing = key, key.signing
+
+    def files(self, node: Member, members: Members) -> None:
+        draft, state, plan = self._draft, self._state, self._plan
+        for drive in plan.drives.paths:
+            remove_labels(self._fs, drive)
+            withhold(self._fs, drive)
+        rings = self._calls.rings(self._coordinator)
+        InstalledRings(draft, self._fs).install(rings)
+        node_layout.write_identity(draft, state.identity)
+        node_layout.write_node(draft, node, members, plan.drives)
+        if plan.proxy_port is not None:
+            ip = plan.proxy_ip or node.ip
+            proxy = Proxy(ip, plan.proxy_port or free_port(ip), plan.proxy_workers)
+            node_layout.write_proxy(draft, proxy, state.shared)
+        members_file.write(draft, members, self._fs)
+        draft.chmod(0o755)
+        self._fs.rename_durable(str(draft), str(self._directory.etc))
+        # Remove the state last, because an interrupted join cannot resume without it.
+        self._fs.unlink(str(self._directory.etc / STATE))
+
+    def _clear(self) -> None:
+        """Removes the files of an earlier attempt, except for its state."""
+        for entry in os.scandir(self._draft):
+            if entry.is_dir(follow_symlinks=False):
+                shutil.rmtree(entry.path)
+            elif entry.name != STATE:
+                os.unlink(entry.path)

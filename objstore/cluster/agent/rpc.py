@@ -1,0 +1,249 @@
+"""Signed requests to an agent, from another agent or from a command that has the cluster key.
+
+Every call blocks until its timeout at most, and validates the response. A refusal is raised with the reason that the
+peer gave.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from objstore.cluster.rebalance.local_drives import Look, look_of
+from objstore.cluster.rebalance.messages import refused
+from objstore.cluster.state import members as members_file
+from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.node_state import ClusterFacts, NodeState, node_state_of, parsed_facts
+from objstore.cluster.state.ring_manifest import RingSet
+from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.trust.channel import Answer, ChannelError, Peer, exchange
+from objstore.cluster.trust.signature import signed
+from objstore.http.status import HTTPStatus, is_success
+
+ROUND_S = 5.0
+"""Timeout of each request in a round. It is short, so that a node that is down does not delay the others."""
+ASK_S = 15.0
+"""Timeout of a request for which a user is waiting."""
+PUSH_S = 60.0
+"""Timeout of a push of rings. A push that takes longer counts as failed and is retried."""
+DISK_S = 60.0
+"""Timeout of a request that inspects drives."""
+PLAN_S = 300.0
+"""Timeout of a request for which the coordinator may have to rebalance large rings."""
+ACCESS_KEYS_MAX = 100
+"""Maximum number of access keys in one request. Each takes at most 4 KiB."""
+_USER_MAX = 4096
+_ROUND_RESPONSE_MAX = 1 << 18
+_REPORT_MAX = 1 << 22
+
+Exchange = Callable[..., Answer]
+"""A function with the signature of channel.exchange()."""
+
+
+class Refusing(ChannelError):
+    """The peer refused the request. The message contains its reason."""
+
+    def __init__(self, peer: Peer, status: int, reason: str) -> None:
+        super().__init__(f"{peer}: {reason}")
+        self.status = status
+
+
+@dataclass(frozen=True, slots=True)
+class UserLine:
+    """A tempauth user of the proxies. `value` has the key and groups as in the ini file, or is None to remove the
+    user."""
+
+    account: str
+    user: str
+    value: str | None = field(repr=False)
+
+    def to_json(self) -> bytes:
+        return json.dumps({"account": self.account, "user": self.user, "value": self.value}).encode()
+
+
+@dataclass(frozen=True, slots=True)
+class TokenKey:
+    """A key for the proxies' auth tokens.
+
+    key: The key, in the format of the fernet_keys setting.
+    is_first: True if the key issues new tokens, and False if it only validates them.
+    keep: The number of keys to keep, including this one. 0 keeps all.
+    """
+
+    key: str = field(repr=False)
+    is_first: bool
+    keep: int
+
+    def to_json(self) -> bytes:
+        return json.dumps({"key": self.key, "is_first": self.is_first, "keep": self.keep}).encode()
+
+
+@dataclass(frozen=True, slots=True)
+class AccessKeyLine:
+    """An access key as an option and its value in the proxy's auth filter (middleware/auth/tempauth/access_keys.py)."""
+
+    option: str
+    value: str = field(repr=False)
+
+
+def access_keys_body(lines: Sequence[AccessKeyLine]) -> bytes:
+    return json.dumps({"keys": [{"option": line.option, "value": line.value} for line in lines]}).encode()
+
+
+def access_key_lines_of(fields: Fields) -> list[AccessKeyLine]:
+    """Raises BadFields."""
+    return [
+        AccessKeyLine(each.text("option"), each.text("value", _USER_MAX))
+        for each in fields.objects("keys", ACCESS_KEYS_MAX)
+    ]
+
+
+def token_key_of(fields: Fields) -> TokenKey:
+    """Raises BadFields."""
+    return TokenKey(fields.text("key", 64), fields.truth("is_first"), fields.number("keep", 0, 100))
+
+
+def user_line_of(fields: Fields) -> UserLine:
+    """Raises BadFields."""
+    value = None if fields.plain().get("value") is None else fields.text("value", _USER_MAX)
+    return UserLine(fields.text("account", _USER_MAX), fields.text("user", _USER_MAX), value)
+
+
+@dataclass(frozen=True, slots=True)
+class Calls:
+    """The RPC client of one sender.
+
+    key: Returns the cluster key that currently signs requests.
+    sender: The id of the sending node.
+    round_s: The timeout of each request in a round.
+    """
+
+    key: Callable[[], bytes] = field(repr=False)
+    sender: str
+    exchange: Exchange = exchange
+    round_s: float = ROUND_S
+    now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000
+
+    def ask(
+        self, peer: Peer, method: str, target: str, body: bytes = b"", *, timeout_s: float, answer_max: int = 1 << 20
+    ) -> Answer:
+        """Sends one signed request and returns the response, whatever its status. Raises ChannelError."""
+        headers: Mapping[str, str] = signed(
+            self.key(), peer.fingerprint, self.sender, method, target, body, self.now_ms()
+        )
+        return self.exchange(peer, method, target, headers, body, timeout_s=timeout_s, answer_max=answer_max)
+
+    def body_of(
+        self, peer: Peer, method: str, target: str, body: bytes = b"", *, timeout_s: float, answer_max: int = 1 << 20
+    ) -> bytes:
+        """Sends one signed request and returns the body of a successful response. Raises ChannelError."""
+        response = self.ask(peer, method, target, body, timeout_s=timeout_s, answer_max=answer_max)
+        if not is_success(response.status):
+            raise refusing(peer, response)
+        return response.body
+
+    def announce(self, peer: Peer) -> None:
+        """Requests an immediate round from the coordinator."""
+        self.body_of(peer, "POST", "/v1/here", timeout_s=self.round_s)
+
+    # Requests that the coordinator sends during a round
+
+    def round(self, peer: Peer, facts: bytes) -> NodeState:
+        """Sends an encoded ClusterView to a node and returns the node's state. Raises ChannelError or BadFields."""
+        body = self.body_of(peer, "POST", "/v1/round", facts, timeout_s=self.round_s, answer_max=_ROUND_RESPONSE_MAX)
+        return node_state_of(Fields.parse(body, f"{peer}: state"))
+
+    def push_members(self, peer: Peer, members: bytes) -> None:
+        """Sends the members file, as encoded by Members.to_json()."""
+        self.body_of(peer, "PUT", "/v1/members", members, timeout_s=self.round_s)
+
+    def push_key(self, peer: Peer, key: bytes) -> None:
+        """Sends the cluster key, in the format that Agent.adopt_key() expects."""
+        self.body_of(peer, "PUT", "/v1/key", key, timeout_s=self.round_s)
+
+    def push_rings(self, peer: Peer, rings: bytes, *, is_forced: bool = False) -> None:
+        """Sends rings, as encoded by ring_pack.packed()."""
+        self.body_of(peer, "PUT", "/v1/rings/forced" if is_forced else "/v1/rings", rings, timeout_s=PUSH_S)
+
+    # Other requests
+
+    def members(self, peer: Peer) -> Members:
+        """Raises ChannelError, MembersError."""
+        return members_file.parse(self.body_of(peer, "GET", "/v1/members", timeout_s=self.round_s), f"{peer}: members")
+
+    def rings(self, peer: Peer) -> RingSet:
+        """Raises ChannelError, BadRings."""
+        return unpacked(self.body_of(peer, "GET", "/v1/rings", timeout_s=PUSH_S, answer_max=BYTES_MAX))[1]
+
+    def facts(self, peer: Peer, timeout_s: float = ASK_S) -> ClusterFacts:
+        """Raises ChannelError, BadFields."""
+        return parsed_facts(self.body_of(peer, "GET", "/v1/facts", timeout_s=timeout_s))
+
+    def push_all(self, peer: Peer, *, is_forced: bool) -> ClusterFacts:
+        """Makes the coordinator push its rings to every node now. With `is_forced`, they replace files copied by
+        hand."""
+        body = json.dumps({"is_forced": is_forced}).encode()
+        return parsed_facts(self.body_of(peer, "POST", "/v1/push", body, timeout_s=PLAN_S))
+
+    def new_token(self, peer: Peer) -> str:
+        body = self.body_of(peer, "POST", "/v1/tokens", timeout_s=ASK_S)
+        return Fields.parse(body, "token").text("token")
+
+    def pause(self, peer: Peer, *, is_paused: bool) -> None:
+        """Pauses or resumes the automatic steps of changes. The coordinator contacts every node first."""
+        self.body_of(peer, "POST", "/v1/steps", json.dumps({"is_paused": is_paused}).encode(), timeout_s=PLAN_S)
+
+    def put_token_key(self, peer: Peer, key: TokenKey) -> None:
+        """Installs a token key in a node's proxy."""
+        self.body_of(peer, "PUT", "/v1/token-key", key.to_json(), timeout_s=self.round_s)
+
+    def rotate_key(self, peer: Peer) -> str:
+        """Makes the coordinator replace the cluster key, and returns a message that describes the progress."""
+        body = self.body_of(peer, "POST", "/v1/rotate", timeout_s=PLAN_S)
+        return Fields.parse(body, "response").text("text", 4096)
+
+    def change_user(self, peer: Peer, line: UserLine) -> None:
+        """Adds, changes or removes a user of a node's proxy."""
+        self.body_of(peer, "PUT", "/v1/users", line.to_json(), timeout_s=self.round_s)
+
+    def put_access_keys(self, peer: Peer, lines: Sequence[AccessKeyLine]) -> None:
+        """Sends new or revoked access keys to a node's proxy, at most ACCESS_KEYS_MAX at a time."""
+        self.body_of(peer, "PUT", "/v1/access-keys", access_keys_body(lines), timeout_s=self.round_s)
+
+    def report(self, peer: Peer, name: str) -> Fields:
+        """Returns a node's "status" or "requests" report. Raises ChannelError or BadFields."""
+        body = self.body_of(peer, "GET", f"/v1/reports/{name}", timeout_s=self.round_s, answer_max=_REPORT_MAX)
+        return Fields.parse(body, f"{peer}: {name}")
+
+    def look(self, peer: Peer, held: Sequence[str], new: str) -> Look:
+        """Runs LocalDrives.look() on a node. Raises ChannelError or BadFields."""
+        body = json.dumps({"drives": [{"name": name} for name in held], "new": new}).encode()
+        response = self.body_of(peer, "POST", "/v1/drives/look", body, timeout_s=DISK_S)
+        return look_of(Fields.parse(response, f"{peer}: drives"))
+
+    def prepare(self, peer: Peer, drive: str, *, may_have_data: bool) -> None:
+        """Runs LocalDrives.prepare() on a node."""
+        body = json.dumps({"drive": drive, "may_have_data": may_have_data}).encode()
+        self.body_of(peer, "POST", "/v1/drives/ready", body, timeout_s=DISK_S)
+
+    def take_over(self, peer: Peer, *, is_lost: bool) -> str:
+        """Makes a node the coordinator, and returns a message that describes what the node did."""
+        body = json.dumps({"is_lost": is_lost}).encode()
+        return Fields.parse(self.body_of(peer, "POST", "/v1/holder", body, timeout_s=PLAN_S), "response").text("text")
+
+
+def peer_of(member: Member) -> Peer:
+    return Peer(member.ip, member.agent_port, member.fingerprint)
+
+
+def refusing(peer: Peer, answer: Answer) -> Exception:
+    """Returns the exception for a failed response. A 409 becomes the error that the coordinator raised."""
+    if answer.status == HTTPStatus.CONFLICT:
+        return refused(answer.body)
+    try:
+        return Refusing(peer, answer.status, Fields.parse(answer.body, "response").text("error", 4096))
+    except BadFields:
+        return Refusing(peer, answer.status, f"status {answer.status} without a reason")

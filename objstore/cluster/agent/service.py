@@ -1,0 +1,542 @@
+"""The operations of a node's agent, as methods that take a request body and return a response body.
+
+cluster/agent/app.py authenticates the caller and maps errors to responses, so every caller here is a member, except in
+join(), where it presents a token. The methods block on files, other agents and large rings, and therefore run in native
+threads.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+from objstore.cluster.agent.admission import DRIVES_MAX, Admission, applicant_of
+from objstore.cluster.agent.distribution import Distribution
+from objstore.cluster.agent.key_rotation import Rotation
+from objstore.cluster.agent.rpc import (
+    ROUND_S,
+    AccessKeyLine,
+    Calls,
+    TokenKey,
+    UserLine,
+    access_key_lines_of,
+    peer_of,
+    token_key_of,
+    user_line_of,
+)
+from objstore.cluster.agent.succession import Succession
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.fan_out import AtOnce
+from objstore.cluster.health.backfill import VotelessHere
+from objstore.cluster.health.convergence import Settlement
+from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
+from objstore.cluster.rebalance.local_drives import LocalDrives
+from objstore.cluster.rebalance.member_changes import MemberChanges
+from objstore.cluster.rebalance.messages import change_of
+from objstore.cluster.rebalance.steps import Steps
+from objstore.cluster.state import members as members_file
+from objstore.cluster.state.members import MembersError
+from objstore.cluster.state.membership import Membership, NotHolder
+from objstore.cluster.state.node_state import ClusterFacts, NodeState, aged, cluster_facts_of, facts_body
+from objstore.cluster.state.ring_install import InstalledRings
+from objstore.cluster.state.ring_pack import packed, unpacked
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.trust import certificate, join_token
+from objstore.cluster.trust.cluster_key import TEXT_MAX, KeyFileError, KeyRing, Phase
+from objstore.cluster.trust.cluster_key import parse as parse_key
+from objstore.cluster.trust.signature import Verifier
+from objstore.cluster.trust.token_store import TokenStore
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.concurrency.timed_calls import of_drives
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import shown
+from objstore.runtime.process import control
+
+T = TypeVar("T")
+_TICKS_PER_MS = 100
+DRIVES_S = 2.0
+"""How long a round, or a report of this node's state, waits for the node's drives."""
+_DRIVE_CALLS_MAX = 2
+"""Maximum number of concurrent calls to drives. The agent has a few more threads than this (node/agent.py)."""
+ChangeUser = Callable[[UserLine], None]
+"""Adds, changes or removes a user in the proxy's file. Raises DomainError."""
+
+
+ChangeTokenKeys = Callable[[TokenKey], None]
+"""Writes a token key to the proxy's file. Raises DomainError."""
+PutAccessKeys = Callable[[Sequence[AccessKeyLine]], None]
+"""Writes access keys to the proxy's file. Raises DomainError."""
+Reports = Mapping[str, Callable[[], object]]
+"""Functions that return this node's reports as JSON values, by report name. Each may raise DomainError, OSError or
+control.NotRunning."""
+
+
+class OutdatedSender(DomainError):
+    """The sender of rings or of a key is no longer the ring coordinator."""
+
+
+class DisksBusy(DomainError):
+    """The maximum number of calls is already waiting for this node's drives."""
+
+
+class NoReport(DomainError):
+    """This node cannot provide the requested report."""
+
+
+class NodesMissing(DomainError):
+    """A change requires every node, and at least one does not respond."""
+
+
+class Agent:
+    """The agent of one node.
+
+    wake: Called when there is a change to distribute immediately.
+    users, token_keys, access_keys: Update the file of this node's proxy. They are None if the node has no proxy.
+    reports: The reports that administrators on other nodes can request.
+    """
+
+    def __init__(
+        self,
+        directory: ClusterDirectory,
+        membership: Membership,
+        keys: KeyRing,
+        verifier: Verifier,
+        calls: Calls,
+        at_once: AtOnce,
+        fs: Fs,
+        clock: Clock,
+        wake: Callable[[], None] = lambda: None,
+        users: ChangeUser | None = None,
+        token_keys: ChangeTokenKeys | None = None,
+        access_keys: PutAccessKeys | None = None,
+        reports: Reports | None = None,
+    ) -> None:
+        self.membership = membership
+        self.verifier = verifier
+        self.wake = wake
+        self._users = users
+        self._token_keys = token_keys
+        self._access_keys = access_keys
+        self._reports = reports or {}
+        self._directory = directory
+        self._calls = calls
+        self._fs = fs
+        self._clock = clock
+        self._tokens = TokenStore(directory.etc, fs)
+        self._coordinator = Holder(directory.etc, fs, clock)
+        self._installed = InstalledRings(directory.etc, fs)
+        self._admission = Admission(directory, membership, self._coordinator, self._tokens, clock)
+        self._changes = MemberChanges(directory.etc, membership, self._coordinator)
+        self._steps = Steps(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
+        self._keys = keys
+        self._rotation = Rotation(keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting)
+        self._distribution = Distribution(
+            membership,
+            self._coordinator,
+            self._installed,
+            calls,
+            at_once,
+            clock.monotonic,
+            self._converged,
+            self._steps.text,
+            lambda: keys.current,
+            self._stale_partitions,
+            self._unavailable,
+        )
+        self._succession = Succession(directory.etc, membership, self._coordinator, self._installed, calls, fs)
+        self._changing = threading.Lock()
+        self._changing_users = threading.Lock()
+        self._drive_monitor = VotelessHere(directory, clock)
+        self._drive_calls = threading.BoundedSemaphore(_DRIVE_CALLS_MAX)
+        self._received: tuple[float, ClusterFacts] | None = None
+
+    # Operations of the ring coordinator
+
+    def round(self) -> bool:
+        """Runs one distribution round if this node is the coordinator, and does nothing otherwise.
+
+        Returns True if the round produced changes that some nodes have not received yet. Raises OSError or DomainError
+        for errors in the local files.
+        """
+        if not self.membership.is_holder:
+            return False
+        before = self._distribution.problems()
+        try:
+            has_advanced = self._advance(self._distribution.round())
+        except NotHolder:  # Another node took over during the round.
+            return False
+        return has_advanced or self._distribution.problems() != before
+
+    def _advance(self, facts: ClusterFacts) -> bool:
+        """Advances a rebalance or a key rotation. If another change holds the lock, this is left to the next round."""
+        if not self._changing.acquire(blocking=False):
+            return False
+        try:
+            members = self.membership.require_holder()
+            has_other_key = self._rotation.go_on(members, self._distribution.key_stamps())
+            return self._steps.go_on(facts, members.server_addresses()) or has_other_key
+        finally:
+            self._changing.release()
+
+    def announce(self) -> None:
+        """Notifies the coordinator that this node has started, so that it runs a round immediately.
+
+        Raises ChannelError or CoordinatorRefused if the coordinator is down or has changed. The next regular round
+        reaches this node in any case.
+        """
+        if not self.membership.is_holder:
+            self._calls.announce(peer_of(self.membership.members.holding))
+
+    def greet(self, _: bytes) -> bytes:
+        """Handles another node's announcement that it has started."""
+        self.membership.require_holder()
+        self.wake()
+        return b""
+
+    def join(self, body: bytes, address: str) -> bytes:
+        """Exchanges a join token for the cluster's secrets. `address` is the caller's.
+
+        The body has the token's "id" and "secret", and in "node" the id that the caller will have.
+        """
+        fields = Fields.parse(body, "body")
+        # During a key rotation the node receives both keys, so the rotation need not wait for it.
+        is_with_one_key = not self._rotation.is_under_way
+        shared, members = self._admission.secrets(
+            fields.hexadecimal("id", 4), fields.hexadecimal("secret", 16), address
+        )
+        if is_with_one_key and "node" in fields:
+            self._admission.expect(fields.hexadecimal("node", 8))
+        return json.dumps({"shared": json.loads(shared.to_json()), "members": members.to_json().decode()}).encode()
+
+    def admit(self, body: bytes) -> bytes:
+        """Admits the Applicant in the body, adds its drives to the rings, and returns {"members", "name", "key"}."""
+        applicant = applicant_of(Fields.parse(body, "body"))
+        with self._as_coordinator():
+            members, node = self._admission.admit(applicant)
+        self.wake()
+        found = {"members": members.to_json().decode(), "name": node.name, "key": self._keys.current.text()}
+        return json.dumps(found).encode()
+
+    def new_token(self, _: bytes) -> bytes:
+        members = self.membership.require_holder()
+        made = join_token.new(members.holding.fingerprint, shown((members.holding.ip, members.holding.agent_port)))
+        self._tokens.add(made, int(self._clock.now().seconds))
+        return json.dumps({"token": made.text()}).encode()
+
+    def plan(self, body: bytes) -> bytes:
+        change, usage = change_of(Fields.parse(body, "body"))
+        return json.dumps(self._changes.plan(change, usage).to_json()).encode()
+
+    def apply(self, body: bytes) -> bytes:
+        """Applies a change and returns the new rings. Their distribution to the other nodes starts immediately."""
+        fields = Fields.parse(body, "body")
+        (change, usage), version = change_of(fields), fields.number("version")
+        with self._as_coordinator() as members:
+            rings = self._changes.apply(change, version, usage)
+        self.wake()
+        return packed(rings, members.term)
+
+    def version(self, _: bytes) -> bytes:
+        self.membership.require_holder()
+        return json.dumps({"version": self._coordinator.version()}).encode()
+
+    def push(self, body: bytes) -> bytes:
+        """Pushes the rings to all nodes. If "is_forced" is true, they also replace ring files that were copied by hand.
+
+        Commands of older releases send an empty body, which means a forced push.
+        """
+        self.membership.require_holder()
+        is_forced = Fields.parse(body, "body").truth("is_forced") if body else True
+        return facts_body(self._distribution.round(is_forced=is_forced))
+
+    def pause(self, body: bytes) -> bytes:
+        """Pauses or resumes the automatic steps of changes, according to "is_paused" in the body."""
+        is_paused = Fields.parse(body, "body").truth("is_paused")
+        with self._as_coordinator():
+            self._coordinator.pause(is_paused)
+        self.wake()
+        return b""
+
+    def rotate_key(self, _: bytes) -> bytes:
+        """Replaces the cluster key on all members. Refuses to start while a member is unresponsive, because that member
+        could not receive the new key."""
+        with self._as_coordinator() as members:
+            unresponsive = self._distribution.silent()
+            if unresponsive and not self._rotation.is_under_way:
+                raise NodesMissing(
+                    f"{'; '.join(unresponsive)}; every node must receive the new key before the old one is discarded; "
+                    "start the node, or remove it with: objstore node remove DIR NODE --lost"
+                )
+            self._rotation.begin(self._distribution.key_stamps())
+            for _step in Phase:
+                # Each round distributes the current phase and collects the confirmations.
+                self._distribution.round()
+                if not self._rotation.go_on(members, self._distribution.key_stamps()):
+                    break
+            lagging = self._rotation.lagging(members, self._distribution.key_stamps())
+        self.wake()
+        return json.dumps({"text": self._key_text(lagging)}).encode()
+
+    def _revoke_tokens(self) -> None:
+        """Revokes all join tokens, because anyone with the old key could have requested some."""
+        self._tokens.revoke(int(self._clock.now().seconds))
+
+    def _key_text(self, lagging: Sequence[str]) -> str:
+        key = self._keys.current
+        if self._rotation.is_under_way:
+            return (
+                f"the new key (generation {key.generation}) is being distributed; "
+                f"{', '.join(lagging) or 'a joining node'} has not confirmed it yet; the old key stays valid until "
+                "then, and the rotation continues automatically"
+            )
+        still = f"; {', '.join(lagging)} accepts the old key until the coordinator reaches it" if lagging else ""
+        return (
+            f"all nodes sign with the new key (generation {key.generation}); the old key and all unused join tokens "
+            f"are revoked{still}"
+        )
+
+    def hand_over(self, body: bytes) -> bytes:
+        to = Fields.parse(body, "body").hexadecimal("to", 8)
+        with self._changing:
+            response = self._succession.hand_over(to)
+        return response
+
+    # Operations of every node
+
+    def take_over(self, body: bytes) -> bytes:
+        is_lost = Fields.parse(body, "body").truth("is_lost")
+        with self._changing:
+            text = self._succession.take_over(is_lost=is_lost)
+        self.wake()
+        return json.dumps({"text": text}).encode()
+
+    def receive_round(self, body: bytes) -> bytes:
+        """Stores the coordinator's view of the cluster and returns this node's state."""
+        facts = cluster_facts_of(Fields.parse(body, "body"))
+        self._received = self._clock.monotonic(), facts
+        members = self.membership.members
+        stamp = self._keys.current.stamp
+        rings, settled, voteless = self._installed.state(), self._converged(), self._stale_partitions()
+        state = NodeState(members.stamp, members.holder, rings, settled, stamp, voteless, self._unavailable())
+        return json.dumps(state.to_json()).encode()
+
+    def facts(self, _: bytes) -> bytes:
+        """Returns the state of all nodes: the current view on the coordinator, and the last one received elsewhere."""
+        if self.membership.is_holder:
+            return facts_body(self._distribution.facts())
+        if self._received is None:
+            return facts_body(ClusterFacts(self.membership.members.holding.name, 0, {}, (), (), 0.0))
+        since_s, facts = self._received
+        return facts_body(aged(facts, self._clock.monotonic() - since_s))
+
+    def members(self, _: bytes) -> bytes:
+        return self.membership.members.to_json()
+
+    def adopt_members(self, body: bytes) -> bytes:
+        self.membership.adopt(members_file.parse(body))
+        return b""
+
+    def adopt_key(self, body: bytes) -> bytes:
+        """Stores the cluster key from a body {"term", "key"}, which the coordinator of that term has sent."""
+        fields = Fields.parse(body, "body")
+        term = fields.number("term")
+        members = self.membership.members
+        if term < members.term or self.membership.is_holder:
+            raise OutdatedSender(
+                f"a key of term {term} is refused, because {members.holding.name} is the ring coordinator in term "
+                f"{members.term}"
+            )
+        try:
+            self._keys.adopt(parse_key(fields.long_text("key", TEXT_MAX), "key"))
+        except KeyFileError as error:
+            raise BadFields(str(error)) from None
+        return b""
+
+    def change_user(self, body: bytes) -> bytes:
+        """Adds, changes or removes a user of this node's proxy. The body is a UserLine."""
+        line = user_line_of(Fields.parse(body, "body"))
+        if self._users is not None:
+            with self._changing_users:
+                self._users(line)
+        return b""
+
+    def put_access_keys(self, body: bytes) -> bytes:
+        """Writes access keys to the file of this node's proxy. The body is {"keys": [{"option", "value"}]}."""
+        lines = access_key_lines_of(Fields.parse(body, "body"))
+        if self._access_keys is not None:
+            with self._changing_users:
+                self._access_keys(lines)
+        return b""
+
+    def report(self, name: str) -> bytes:
+        """Returns one of this node's reports, for an administrator who views the whole cluster."""
+        if name not in self._reports:
+            raise NoReport(f"this node has no {name} report")
+        try:
+            return json.dumps(self._reports[name]()).encode()
+        except control.NotRunning as error:
+            raise NoReport(str(error)) from None
+
+    def look(self, body: bytes) -> bytes:
+        """Inspects drives of this node and returns a DriveInspection. The body is {"drives": [{"name"}], "new": name or
+        ""}."""
+        fields = Fields.parse(body, "body")
+        held = [each.text("name", 255) for each in fields.objects("drives", DRIVES_MAX)]
+        with self._drive_access():
+            return json.dumps(self._drives.look(held, fields.text("new", 255)).to_json()).encode()
+
+    def prepare(self, body: bytes) -> bytes:
+        """Prepares a drive of this node for addition to the rings. The body is {"drive", "may_have_data"}."""
+        fields = Fields.parse(body, "body")
+        with self._drive_access():
+            self._drives.prepare(fields.text("drive", 255), may_have_data=fields.truth("may_have_data"))
+        return b""
+
+    def _converged(self) -> int:
+        """Returns the ring version at which this node has converged, or 0 while a drive hangs. Every round calls it."""
+        return self._read_drives(self._converged_version, 0)
+
+    def _converged_version(self, node: str) -> int:
+        return Settlement(self._directory, node, self._fs, self._clock).version()
+
+    def _stale_partitions(self) -> int:
+        """Returns the number of partitions for which this node's drives are not in sync."""
+        return self._read_drives(self._drive_monitor.count, 0)
+
+    def _unavailable(self) -> tuple[str, ...]:
+        return self._read_drives(self._drive_monitor.unavailable, ())
+
+    def _read_drives(self, look: Callable[[str], T], unknown: T) -> T:
+        """Calls the function with this node's name. Returns `unknown` after DRIVES_S, so that a hung drive cannot stop
+        the rounds."""
+        me = self.membership.me
+        if me is None:
+            return unknown
+
+        def read() -> T:
+            try:
+                return look(me.name)
+            except (DomainError, ConfigError, OSError):
+                return unknown  # Status reports the problem with these files.
+
+        key = f"{self._directory.root}: {look.__name__}"
+        return of_drives({key: read}, DRIVES_S).get(key, unknown)
+
+    @contextmanager
+    def _drive_access(self) -> Iterator[None]:
+        """Limits concurrent access to drives, so that a hung drive cannot block all threads of the agent. Raises
+        DrivesBusy."""
+        if not self._drive_calls.acquire(blocking=False):
+            raise DisksBusy("this node's drives are busy with other inspections, and one may be hung; try again")
+        try:
+            yield
+        finally:
+            self._drive_calls.release()
+
+    @property
+    def _drives(self) -> LocalDrives:
+        """Raises MembersError."""
+        me = self.membership.me
+        if me is None:
+            raise MembersError("this node is no longer a member of the cluster")
+        return LocalDrives(self._directory, me.name)
+
+    def put_token_key(self, body: bytes) -> bytes:
+        """Writes a token key to the file of this node's proxy. The body is a TokenKey."""
+        key = token_key_of(Fields.parse(body, "body"))
+        if self._token_keys is not None:
+            with self._changing_users:
+                self._token_keys(key)
+        return b""
+
+    def rings(self, _: bytes) -> bytes:
+        """Returns this node's rings. Raises RingsRefused if they differ from the set that was installed last."""
+        if self.membership.is_holder:
+            return packed(self._coordinator.rings(), self.membership.members.term)
+        return packed(self._installed.ring_set(), self.membership.members.term)
+
+    def install(self, body: bytes) -> bytes:
+        return self._install(body, is_forced=False)
+
+    def install_by_force(self, body: bytes) -> bytes:
+        return self._install(body, is_forced=True)
+
+    def _install(self, body: bytes, *, is_forced: bool) -> bytes:
+        term, rings = unpacked(body)
+        members = self.membership.members
+        if term < members.term or self.membership.is_holder:
+            raise OutdatedSender(
+                f"rings of term {term} are refused, because {members.holding.name} is the ring coordinator in term "
+                f"{members.term}"
+            )
+        self._installed.install(rings, is_forced=is_forced)
+        return b""
+
+    @contextmanager
+    def _as_coordinator(self) -> Iterator[members_file.Members]:
+        """Serializes changes, and runs a round before each one.
+
+        A coordinator that was offline may have been replaced, and the round lets it learn that from the other nodes.
+        Raises NotCoordinator.
+        """
+        with self._changing:
+            self._distribution.round()
+            yield self.membership.require_holder()
+
+
+def opened(
+    directory: ClusterDirectory,
+    at_once: AtOnce,
+    *,
+    fs: Fs | None = None,
+    clock: Clock | None = None,
+    wake: Callable[[], None] = lambda: None,
+    round_s: float = ROUND_S,
+    users: ChangeUser | None = None,
+    token_keys: ChangeTokenKeys | None = None,
+    access_keys: PutAccessKeys | None = None,
+    reports: Reports | None = None,
+) -> Agent:
+    """Builds the agent of the node in a directory.
+
+    `round_s` is the timeout of each request in a round. Agent describes the other arguments. Raises MembersError,
+    CertificateError or KeyFileError.
+    """
+    etc, fs, clock = directory.etc, fs or Fs(), clock or SystemClock()
+    membership, fingerprint = own_membership(etc, fs)
+    keys = KeyRing(etc, fs)
+    now = clock.now
+
+    def now_ms() -> int:
+        return now().ticks // _TICKS_PER_MS
+
+    calls = Calls(keys.signing, membership.node_id, now_ms=now_ms, round_s=round_s)
+    verifier = Verifier(keys.accepted, fingerprint, now_ms)
+    return Agent(
+        directory, membership, keys, verifier, calls, at_once, fs, clock, wake, users, token_keys, access_keys, reports
+    )
+
+
+def own_membership(etc: Path, fs: Fs) -> tuple[Membership, str]:
+    """Returns the membership and the certificate fingerprint of the node in a directory. Raises MembersError or
+    CertificateError."""
+    members = members_file.read(etc)
+    if members is None:
+        raise MembersError(
+            f"{etc / members_file.FILE_NAME} is missing, so this directory is not a node of a multi-node cluster"
+        )
+    fingerprint = certificate.own_fingerprint(etc)
+    me = members.by_fingerprint(fingerprint)
+    if me is None:
+        raise MembersError(
+            f"{etc / members_file.FILE_NAME}: this node is not a member of the cluster; to add it again, empty its "
+            "drives, delete the directory and run: objstore join"
+        )
+    return Membership(etc, me.id, fs, members), fingerprint

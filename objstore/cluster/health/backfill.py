@@ -1,0 +1,134 @@
+"""The number of partitions that a node's drives have yet to backfill (consistency/sync_state.py), and its unusable
+drives.
+
+The count compares the sync state on the drives with the current rings, and only reads. A ring that was just copied to
+the node counts immediately, whether or not the replicators have loaded it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator, Mapping
+from pathlib import Path
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.identity import drive_problem, inspecting_guards
+from objstore.cluster.local.servers import ServerFile, glance, recon_directories
+from objstore.cluster.state.ring_manifest import RING_SUFFIX
+from objstore.consistency.sync_state import Votes
+from objstore.core.errors import DeviceUnavailable
+from objstore.ring.lookup import partitions_of
+from objstore.ring.model import Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk.devices import Devices
+
+
+class Voteless:
+    """The counter of one node's stale partitions. Repeated calls are cheap, because unchanged files are not read
+    again."""
+
+    def __init__(self, memory: Path, clock: Clock) -> None:
+        """Stores the dependencies. `memory` is the node's recon cache directory."""
+        self._cache = memory
+        self._clock = clock
+        self._stores: dict[tuple[Path, str], Votes] = {}
+        self._assigned: dict[tuple[Path, str, int], tuple[Ring, frozenset[str]]] = {}
+
+    def by_drive(
+        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str = ""
+    ) -> Counter[str]:
+        """Returns the number of stale partitions by drive name.
+
+        servers: The node's storage servers.
+        rings: The rings, by swift_dir and then by name.
+        only: The one drive to read, or "" for all drives that are in service.
+        """
+        failed = failed_drives.read(self._cache)
+        found: Counter[str] = Counter()
+        for server in servers:
+            kind = server.role.partition("-")[0]
+            for name, ring in rings[server.swift_dir].items():
+                if name.partition("-")[0] != kind:
+                    continue
+                store = self._store_of(server.devices, f"{kind}s{name.removeprefix(kind)}")
+                for device in ring.devices:
+                    if device is None or (device.ip, device.port) != server.address:
+                        continue
+                    if device.device in failed or only not in ("", device.device):
+                        continue
+                    sync_state = store.ballot(device.device)
+                    if sync_state is not None:
+                        assigned = self._assigned_to((server.swift_dir, name, device.id), ring)
+                        found[device.device] += len(assigned - sync_state.under(ring.partition_count))
+        return found
+
+    def _store_of(self, drives: Path, datadir: str) -> Votes:
+        if (drives, datadir) not in self._stores:
+            self._stores[drives, datadir] = Votes(drives, self._cache, datadir, self._clock)
+        return self._stores[drives, datadir]
+
+    def _assigned_to(self, place: tuple[Path, str, int], ring: Ring) -> frozenset[str]:
+        known = self._assigned.get(place)
+        if known is None or known[0] is not ring:
+            # A replica that is moving here does not reduce redundancy, because its source is still in the quorum.
+            stationary = (
+                each for each in partitions_of(ring.rows, place[2]) if place[2] not in ring.moves.get(each, ())
+            )
+            known = self._assigned[place] = ring, frozenset(map(str, stationary))
+        return known[1]
+
+
+class VotelessHere:
+    """The state of a node's drives, which its agent polls every few seconds."""
+
+    def __init__(self, directory: ClusterDirectory, clock: Clock) -> None:
+        self._directory = directory
+        self._clock = clock
+        self._node = ""
+        self._counter: Voteless | None = None
+        self._rings: dict[Path, ReloadingRing] = {}
+
+    def count(self, node: str) -> int:
+        """Returns the number of stale partitions on all the node's drives. Raises ConfigError, RingFileError or
+        OSError."""
+        if self._counter is None or node != self._node:
+            self._node = node
+            self._counter = Voteless(recon_directories(self._directory)[node], self._clock)
+        servers = [server for server in glance(self._directory) if server.node == node]
+        rings = {swift_dir: self._rings_in(swift_dir) for swift_dir in {server.swift_dir for server in servers}}
+        return self._counter.by_drive(servers, rings).total()
+
+    def unavailable(self, node: str) -> tuple[str, ...]:
+        """Returns the node's drives that are in a ring but are missing, unmounted, out of service or in the wrong
+        place.
+
+        Raises the same errors as count().
+        """
+        servers = [server for server in glance(self._directory) if server.node == node]
+        failed = failed_drives.read(recon_directories(self._directory)[node])
+        return tuple(sorted({name for server in servers for name in self._unavailable_to(server, failed)}))
+
+    def _unavailable_to(self, server: ServerFile, failed: Container[str]) -> Iterator[str]:
+        devices, guards = Devices(server.devices, server.settings.mount_check), inspecting_guards([server])
+        for ring in self._rings_in(server.swift_dir).values():
+            for device in ring.devices:
+                if device is not None and (device.ip, device.port) == server.address:
+                    if device.device in failed:
+                        yield device.device
+                        continue
+                    try:
+                        devices.path(device.device)
+                    except DeviceUnavailable:
+                        yield device.device
+                        continue
+                    if drive_problem(guards, device.device):
+                        yield device.device
+
+    def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:
+        paths = sorted(swift_dir.glob(f"*{RING_SUFFIX}"))
+        return {
+            path.name.removesuffix(RING_SUFFIX): self._rings.setdefault(path, ReloadingRing(path)).current
+            for path in paths
+        }

@@ -1,0 +1,115 @@
+"""The evidence that a node's data has converged on its rings, which lets the next step of a change start early.
+
+A node has converged at a ring version if the last pass of each of its replicators:
+
+- began after all the node's servers had loaded these rings, by the node's own clock;
+- covered all drives;
+- left no partition out of sync (consistency/sync_state.py);
+- had no failures. A peer that is down, full or unmounted counts as a failure.
+
+A report that is missing or unreadable is not evidence.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.local.identity import drive_paths
+from objstore.cluster.local.servers import RECON_KEY, glance
+from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
+from objstore.config.errors import ConfigError
+from objstore.config.inifile import DEFAULT
+from objstore.consistency.sync_state import WITHOUT_VOTE
+from objstore.daemon import recon
+from objstore.ring.reload import CHECK_INTERVAL_S
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.fs import Fs
+
+_WORKERS_MAX = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class Settlement:
+    """The convergence check of one node in a directory."""
+
+    directory: ClusterDirectory
+    node: str
+    fs: Fs
+    clock: Clock
+
+    def version(self) -> int:
+        """Returns the ring version at which the node has converged, or 0 if it has not or if that is unknown."""
+        path = self.directory.etc / FILE_NAME
+        try:
+            installed_s = path.stat().st_mtime
+            manifest = read_manifest(self.directory.etc, self.fs)
+            if manifest is None or path.stat().st_mtime != installed_s:
+                return 0
+            return manifest.version if self._is_since(installed_s + CHECK_INTERVAL_S) else 0
+        except (OSError, InvalidManifest, ConfigError):
+            return 0
+
+    def _is_since(self, since_s: float) -> bool:
+        servers = {server.role: server for server in glance(self.directory) if server.node == self.node}
+        now_s = self.clock.now().seconds
+        for kind in STORAGE_KINDS:
+            server = servers.get(f"{kind}-server")
+            # If the servers read their rings from another directory, it is unknown when they received them.
+            if server is None or not server.swift_dir.samefile(self.directory.etc):
+                return False
+            cache = server.ini.pairs(DEFAULT).get(RECON_KEY, str(self.directory.cache(self.node)))
+            found = recon.read(recon.recon_file(Path(cache), recon.DAEMONS))
+            jobs = clean_jobs(found, f"{kind}-replicator", since_s, now_s)
+            if jobs is None or (not jobs and _has_partitions(drive_paths(server), kind)):
+                return False
+        return True
+
+
+def clean_jobs(entries: Mapping[str, Any], name: str, since_s: float, now_s: float) -> int | None:
+    """Returns the number of jobs in the last passes of all of a daemon's processes, or None if any pass is not
+    evidence.
+
+    `entries` is the unvalidated content of daemons.recon. This function does no I/O.
+    """
+    parts: list[object] = [entries.get(name)]
+    if name not in entries:
+        first = entries.get(f"{name} #0")
+        count = _number(first, "workers") if isinstance(first, Mapping) else None
+        if count is None or not 1 <= count <= _WORKERS_MAX:
+            return None
+        parts = [entries.get(f"{name} #{index}") for index in range(int(count))]
+    if not all(_is_good(part, since_s, now_s) for part in parts):
+        return None
+    return sum(int(_number(part, "jobs") or 0) for part in parts if isinstance(part, Mapping))
+
+
+def _is_good(entry: object, since_s: float, now_s: float) -> bool:
+    if not isinstance(entry, Mapping):
+        return False
+    started_s, counts = _number(entry, "started"), entry.get("counts")
+    if isinstance(counts, Mapping) and counts.get(WITHOUT_VOTE):
+        return False
+    return (
+        entry.get("is_complete") is True
+        and entry.get("is_everything") is True
+        and _number(entry, "failures") == 0
+        and started_s is not None
+        # After the clock has been set back, earlier passes would appear to be later ones.
+        and since_s <= started_s <= now_s
+    )
+
+
+def _number(entry: Mapping[str, Any], name: str) -> float | None:
+    value = entry.get(name)
+    return value if isinstance(value, int | float) and not isinstance(value, bool) else None
+
+
+def _has_partitions(drives: list[Path], kind: str) -> bool:
+    """Returns whether any drive has a partition. This distinguishes an idle replicator from one that did not find its
+    drives in the rings, which also has no jobs."""
+    patterns = (f"{kind}s/[0-9]*", f"{kind}s-*/[0-9]*")
+    return any(True for drive in drives for pattern in patterns for _ in drive.glob(pattern))

@@ -1,0 +1,80 @@
+"""Inspection of one drive: whether it is usable, how full it is, and its async pendings and quarantined items.
+
+The functions only read, and the count of async pendings is bounded. Any call blocks for as long as the drive stalls.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from objstore.cluster.health.rules import DiskFact
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.storage.files.quarantine import quarantined
+
+PENDING_COUNTED = 20_000
+"""Maximum number of async pendings counted on a drive. A larger number is reported as "at least" this many."""
+
+
+def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
+    """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
+    if not path.is_dir():
+        return DiskFact(node, path.name, f"missing: {os.path.normpath(path)} does not exist")
+    if mount_check and not os.path.ismount(path):
+        return DiskFact(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
+    try:
+        status = os.statvfs(path)
+        pending, is_bound_reached, oldest_s = pendings(path)
+        quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
+    except OSError as error:
+        return DiskFact(node, path.name, f"unreadable: {error.strerror}")
+    return DiskFact(
+        node,
+        path.name,
+        size=status.f_blocks * status.f_frsize,
+        avail=status.f_bavail * status.f_frsize,
+        partitions=partitions,
+        quarantined=quarantined_count,
+        pending=pending,
+        is_bound_reached=is_bound_reached,
+        pending_oldest_s=oldest_s,
+    )
+
+
+def pendings(device: Path, bound: int = PENDING_COUNTED) -> tuple[int, bool, float | None]:
+    """Returns the number of async pendings on a drive, whether the bound was reached, and the time of the oldest.
+
+    Raises OSError if the drive cannot be read.
+    """
+    count, oldest = 0, None
+    for name in _pending_names(device):
+        if count >= bound:
+            return count, True, oldest
+        count += 1
+        try:
+            written_s = Timestamp.parse(name.partition("-")[2]).seconds
+        except InvalidTimestamp:
+            continue
+        oldest = written_s if oldest is None else min(oldest, written_s)
+    return count, False, oldest
+
+
+def _pending_names(device: Path) -> Iterator[str]:
+    for top in os.listdir(device):
+        if top == "async_pending" or top.startswith("async_pending-"):
+            for suffix in os.listdir(device / top):
+                try:
+                    yield from os.listdir(device / top / suffix)
+                except (FileNotFoundError, NotADirectoryError):  # The updater removes directories that it has emptied.
+                    continue
+
+
+def _partitions(device: Path) -> int:
+    """Counts the partition directories of accounts, containers and the objects of every policy."""
+    return sum(
+        name.isdecimal()
+        for top in os.listdir(device)
+        if top in ("accounts", "containers", "objects") or top.startswith("objects-")
+        for name in os.listdir(device / top)
+    )

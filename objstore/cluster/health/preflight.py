@@ -1,0 +1,81 @@
+"""Checks that run before a cluster directory is started. Each problem is one line for the user.
+
+The rings must be readable and belong to this cluster, and the hash secrets must be those with which the data was
+written. With other secrets every path would be wrong, and the cluster would appear empty.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from objstore.cluster.local.drive_data import sampled
+from objstore.cluster.local.identity import drive_paths
+from objstore.cluster.local.servers import ServerFile
+from objstore.config.cluster import Cluster
+from objstore.config.server import FOR_PEOPLE
+from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.identity.drive_label import DIRECTORY as LABELS
+from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.net.listen import shown
+from objstore.wire.identity import cluster_id
+
+
+def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
+    """Yields a problem for each ring that is missing, damaged, of a newer format, or names none of the local
+    servers."""
+    for name, role in _rings(cluster):
+        path = cluster.swift_dir / f"{name}.ring.gz"
+        try:
+            ring = load(path)
+        except RingFileError as error:
+            yield f"{error}; write it with: objstore-ring-builder {path.with_name(name + '.builder')} write_ring"
+            continue
+        known = {(device.ip, device.port) for device in ring.devices if device is not None}
+        mine = {server.address for server in servers if server.role == role}
+        if mine and not mine & known:
+            yield (
+                f"{path}: this is the ring of another cluster: none of its devices has the address of a local {role} "
+                f"({_some(mine)}); its addresses are {_some(known)}"
+            )
+
+
+def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
+    """Yields a problem if some drive was written with other hash secrets and none with these.
+
+    One matching drive shows that swift.conf is right. A foreign drive beside it does not prevent the start, because its
+    servers refuse it and status reports it.
+    """
+    mismatch = ""
+    for drive in sorted({path for server in servers if server.role not in FOR_PEOPLE for path in drive_paths(server)}):
+        try:
+            for file, is_ours in _evidence(drive, cluster):
+                if is_ours:
+                    return
+                mismatch = mismatch or f"{drive}: {file.relative_to(drive)}"
+        except OSError:
+            continue  # Status and doctor report a drive that cannot be read.
+    if mismatch:
+        yield (
+            f"{cluster.swift_dir / 'swift.conf'}: [swift-hash]: these secrets do not match the data in {mismatch} was "
+            "written with other secrets; restore the old swift.conf, or mount the right drive there"
+        )
+
+
+def _evidence(drive: Path, cluster: Cluster) -> Iterator[tuple[Path, bool]]:
+    """Yields a drive's labels and sampled files, each with whether it was written with this cluster's secrets."""
+    for ring_name, label in read_labels(drive).items():
+        yield drive / LABELS / ring_name, label.cluster == cluster_id(cluster.secrets)
+    yield from sampled(drive, cluster.secrets)
+
+
+def _rings(cluster: Cluster) -> Iterator[tuple[str, str]]:
+    yield "account", "account-server"
+    yield "container", "container-server"
+    for policy in cluster.policies:
+        yield policy.ring_name, "object-server"
+
+
+def _some(addresses: set[tuple[str, int]]) -> str:
+    texts = [shown(address) for address in sorted(addresses)]
+    return ", ".join(texts[:3]) + (", …" if len(texts) > 3 else "")

@@ -1,0 +1,360 @@
+"""The rules that derive a cluster's health from a snapshot of its state. This module does no I/O.
+
+DATA AT RISK: Some partition has at most one available replica, or fewer than a quorum, so the next fault would lose or
+hide acknowledged data. It also applies when a node has not replicated for so long that deleted objects may reappear.
+
+DEGRADED: The cluster needs attention, but every partition can survive another fault. An unknown state is also degraded.
+
+OK: There is no problem.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from objstore.ring.model import Ring
+from objstore.runtime.net.listen import Address
+
+NEAR_FULL = 0.90
+"""The used share of a drive at which it is reported, so that drives can be added before uploads are refused."""
+FULL = 0.99
+"""The used share above which uploads are refused with the default fallocate_reserve."""
+PENDING_AGE_MAX_S = 600.0
+"""Two updater passes at Swift's default interval. An older async pending has been tried without success."""
+PENDING_COUNT_MAX = 10_000
+EMPTY_BESIDE = 32
+"""An empty drive is reported if another drive has this many partitions. With fewer, it may be empty by chance."""
+REPLICATION_AGE_MAX_S = 86_400.0
+RECLAIM_AGE_S = 7 * 86_400.0
+"""Tombstones are reclaimed at this age. A drive that has not replicated for longer can resurrect deleted objects."""
+OVERDUE_MIN_S = 60.0
+BACK_OFF_MAX_S = 600.0
+"""The longest back-off of a daemon whose pass failed completely, as in daemon/runner.py."""
+PARTITIONS_COUNTED = 1 << 18
+"""In a ring with more partitions than this, only every n-th is counted, so that counting takes well under a second."""
+
+
+class Verdict(enum.StrEnum):
+    OK = "OK"
+    DEGRADED = "DEGRADED"
+    DATA_AT_RISK = "DATA AT RISK"
+
+
+@dataclass(frozen=True, slots=True)
+class Reason:
+    """One reason why the cluster is not OK.
+
+    severity: DEGRADED or DATA_AT_RISK.
+    what: A keyword for scripts.
+    node: The affected node, or "" if the problem is not specific to one.
+    text: A one-line message for the user.
+    """
+
+    severity: Verdict
+    what: str
+    node: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class ProcessFact:
+    """A supervised process. `state` is starting, ready, held or draining (runtime/process/supervisor.py)."""
+
+    role: str
+    node: str
+    state: str
+
+
+@dataclass(frozen=True, slots=True)
+class DaemonFact:
+    """A daemon's report about itself (daemon/runner.py).
+
+    started_s, elapsed_s: The start and duration of its last pass, or None before the first.
+    is_current: Whether the process that wrote the report is still running.
+    handoffs: The number of handoff partitions that its last pass found and did not remove.
+    """
+
+    node: str
+    name: str
+    state: str
+    started_s: float | None
+    elapsed_s: float | None
+    interval_s: float
+    is_complete: bool
+    failures: int
+    is_current: bool = True
+    handoffs: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class DiskFact:
+    """The state of a drive.
+
+    problem: Why the drive cannot be used, or "" if it can. With a problem, the measurements keep their defaults.
+    size, avail: Its total and available bytes.
+    partitions: The number of partition directories of all kinds.
+    pending: The number of async pendings, counted up to a bound. `is_bound_reached` is true if there are more.
+    pending_oldest_s: The time at which the oldest async pending was written.
+    is_drained: Whether the drive has no weight in any ring.
+    voteless: The number of partitions of all kinds for which it is not in sync yet (consistency/sync_state.py).
+    """
+
+    node: str
+    device: str
+    problem: str = ""
+    size: int = 0
+    avail: int = 0
+    partitions: int = 0
+    quarantined: int = 0
+    pending: int = 0
+    is_bound_reached: bool = False
+    pending_oldest_s: float | None = None
+    is_drained: bool = False
+    voteless: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationFact:
+    """The time at which a node's account, container or object replicator finished its last pass."""
+
+    node: str
+    kind: str
+    last_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class CopiesFact:
+    """The partitions of a ring that have unavailable replicas.
+
+    expected: The number of replicas of a complete partition.
+    short: The number of partitions, by their number of available replicas.
+    """
+
+    ring: str
+    expected: int
+    short: Mapping[int, int]
+
+
+@dataclass(frozen=True, slots=True)
+class OtherNodes:
+    """The state of the nodes on other machines.
+
+    digests: Ring digests, by node and then by ring file.
+    unknown: A (node, message) pair for each thing that could not be determined.
+    voteless: The number of partitions that are not in sync yet, by node.
+    """
+
+    digests: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    unknown: tuple[tuple[str, str], ...] = ()
+    voteless: Mapping[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Facts:
+    """The collected state of a cluster.
+
+    digests: Ring digests, by ring name and then by node. A missing file has the digest "".
+    unknown: A (node, message) pair for each thing that could not be determined.
+    lost: The (address, device) of each unavailable drive on this machine. The device "" means all drives at the
+    address.
+    voteless: The number of partitions that are not in sync, for each node on another machine. Those nodes have no
+    entries in `disks`.
+    wrong_servers: A (node, message) pair for each address in the rings at which another server responds. The node is ""
+    for an address on another machine.
+    """
+
+    processes: tuple[ProcessFact, ...] = ()
+    daemons: tuple[DaemonFact, ...] = ()
+    disks: tuple[DiskFact, ...] = ()
+    replication: tuple[ReplicationFact, ...] = ()
+    copies: tuple[CopiesFact, ...] = ()
+    digests: Mapping[str, Mapping[str, str]] | None = None
+    unknown: tuple[tuple[str, str], ...] = ()
+    lost: frozenset[tuple[Address, str]] = frozenset()
+    voteless: Mapping[str, int] = field(default_factory=dict)
+    wrong_servers: tuple[tuple[str, str], ...] = ()
+
+
+def verdict(found: Iterable[Reason]) -> Verdict:
+    """Returns the highest severity among the problems, or OK if there are none."""
+    severities = {reason.severity for reason in found}
+    return next((worst for worst in (Verdict.DATA_AT_RISK, Verdict.DEGRADED) if worst in severities), Verdict.OK)
+
+
+def reasons(facts: Facts, now_s: float) -> list[Reason]:
+    """Returns all health problems, the most severe first. `now_s` is in seconds since the epoch."""
+    found = [
+        *_replica_problems(facts.copies),
+        *(_degraded("wrong-server", node, text) for node, text in facts.wrong_servers),
+        *_process_problems(facts.processes),
+        *(reason for disk in facts.disks for reason in _drive_problems(disk, now_s)),
+        *_empty_drive_problems(facts.disks),
+        *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s)) is not None),
+        *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
+        *(_backfill_problem(node, f"node {node}", count) for node, count in facts.voteless.items() if count),
+        *_ring_problems(facts.digests or {}),
+        *(Reason(Verdict.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
+    ]
+    return sorted(found, key=lambda reason: reason.severity is not Verdict.DATA_AT_RISK)
+
+
+def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
+    """Counts the partitions that have a replica on one of the device ids in `gone`, by their number of remaining
+    replicas."""
+    short: Counter[int] = Counter()
+    gone = frozenset(gone)
+    if not gone:
+        return short
+    step = max(1, ring.partition_count // PARTITIONS_COUNTED)
+    rows = [row[::step] for row in ring.rows]
+    last = len(rows[-1])  # The last row may be shorter than the others.
+    # Group partitions by their devices first. There are far fewer groups than partitions, and Counter runs in C.
+    places = Counter(zip(*(row[:last] for row in rows), strict=True))
+    places += Counter(zip(*(row[last:] for row in rows[:-1]), strict=True))
+    for primaries, count in places.items():
+        if not gone.isdisjoint(primaries):
+            short[len(set(primaries) - gone)] += count * step
+    return short
+
+
+def is_at_risk(left: int, expected: int) -> bool:
+    """Returns whether a partition with `left` replicas is one fault away from loss, or already below its quorum."""
+    return left < expected and (left <= 1 or left < (expected + 1) // 2)
+
+
+def _replica_problems(copies: Iterable[CopiesFact]) -> Iterator[Reason]:
+    for fact in copies:
+        for left, count in sorted(fact.short.items()):
+            severity = Verdict.DATA_AT_RISK if is_at_risk(left, fact.expected) else Verdict.DEGRADED
+            available = "no available replica" if not left else f"{left} of {fact.expected} replicas available"
+            yield Reason(severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}")
+
+
+def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
+    by_node: dict[str, dict[str, list[str]]] = {}
+    for process in processes:
+        if process.state != "draining" and process.role != "supervisor":
+            by_node.setdefault(process.node, {}).setdefault(process.role, []).append(process.state)
+    for node, roles in by_node.items():
+        states = {state for each in roles.values() for state in each}
+        if states == {"held"}:
+            yield _degraded("node", node, f"node {node} is stopped; start it with: objstore node start DIR {node}")
+            continue
+        for role, each in roles.items():
+            down = [state for state in each if state != "ready"]
+            if down:
+                part = "" if len(down) == len(each) else f" in {len(down)} of {len(each)} processes"
+                yield _degraded("process", node, f"{role}{_at(node)} is not ready{part}; see its log in DIR/log")
+
+
+def _drive_problems(disk: DiskFact, now_s: float) -> Iterator[Reason]:
+    where = f"drive {disk.node}/{disk.device}"
+    if disk.problem:
+        yield _degraded("disk", disk.node, f"{where} is {disk.problem}")
+        return
+    used = 1 - disk.avail / disk.size if disk.size else 0.0
+    if used >= FULL:
+        yield _degraded("full", disk.node, f"{where} is full ({used:.1%} used) and refuses uploads; add drives")
+    elif used >= NEAR_FULL:
+        yield _degraded("near-full", disk.node, f"{where} is nearly full ({used:.1%} used); add drives")
+    if disk.quarantined:
+        yield _degraded(
+            "quarantined",
+            disk.node,
+            f"{where} has {_count(disk.quarantined, 'item')} in quarantine; see the node's log for details",
+        )
+    if disk.voteless:
+        yield _backfill_problem(disk.node, where, disk.voteless)
+    oldest = disk.pending_oldest_s
+    age_s = 0.0 if oldest is None else now_s - oldest
+    if age_s > PENDING_AGE_MAX_S or disk.pending > PENDING_COUNT_MAX:
+        least = "at least " if disk.is_bound_reached else ""
+        yield _degraded(
+            "async-pending",
+            disk.node,
+            f"{where} has {least}{_count(disk.pending, 'pending container update')}; the oldest has waited "
+            f"{duration(age_s)}",
+        )
+
+
+def _backfill_problem(node: str, where: str, partitions: int) -> Reason:
+    count = _count(partitions, "partition")
+    text = (
+        f"{where} is backfilling {count}; until it finishes, strongly consistent requests to them need all other "
+        "replicas"
+    )
+    return _degraded("votes", node, text)
+
+
+def _empty_drive_problems(disks: Iterable[DiskFact]) -> Iterator[Reason]:
+    """Reports drives that were replaced, emptied or wrongly mounted. Their replicas are missing until replication
+    refills them."""
+    usable = [disk for disk in disks if not disk.problem]
+    if max((disk.partitions for disk in usable), default=0) < EMPTY_BESIDE:
+        return
+    for disk in usable:
+        if not disk.partitions and not disk.is_drained:
+            text = f"drive {disk.node}/{disk.device} is empty, unlike the others; replication will fill it"
+            yield _degraded("empty", disk.node, text)
+
+
+def _daemon_problem(daemon: DaemonFact, now_s: float) -> Reason | None:
+    where = f"{daemon.name} of {daemon.node}"
+    if not daemon.is_current or daemon.started_s is None or daemon.elapsed_s is None:
+        return None  # There has been no pass yet, or the process is down, which is reported separately.
+    late_s = now_s - (daemon.started_s + max(daemon.elapsed_s, daemon.interval_s))
+    allowed_s = max(OVERDUE_MIN_S, daemon.interval_s) + (0.0 if daemon.is_complete else BACK_OFF_MAX_S)
+    if daemon.state == "waiting" and late_s > allowed_s:
+        return _degraded("overdue", daemon.node, f"{where}: the next pass is overdue by {duration(late_s)}")
+    if not daemon.is_complete:
+        cause = _count(daemon.failures, "failure") if daemon.failures else "it was interrupted"
+        return _degraded("pass-failed", daemon.node, f"{where}: the last pass did not complete ({cause})")
+    if daemon.handoffs:
+        left = _count(daemon.handoffs, "partition")
+        return _degraded("handoffs", daemon.node, f"{where}: the last pass left {left} on handoff drives")
+    return None
+
+
+def _replication_problem(fact: ReplicationFact, now_s: float) -> Reason | None:
+    age_s = now_s - fact.last_s
+    text = f"{fact.kind} replication of {fact.node} finished its last pass {duration(age_s)} ago"
+    if age_s > RECLAIM_AGE_S:
+        text += ", which is longer than tombstones are kept; deleted data may reappear"
+        return Reason(Verdict.DATA_AT_RISK, "replication", fact.node, text)
+    return _degraded("replication", fact.node, text) if age_s > REPLICATION_AGE_MAX_S else None
+
+
+def _ring_problems(digests: Mapping[str, Mapping[str, str]]) -> Iterator[Reason]:
+    for ring, by_node in digests.items():
+        usual = Counter(by_node.values()).most_common(1)[0][0] if by_node else ""
+        for node, digest in by_node.items():
+            if digest != usual:
+                how = "differs from the other nodes'" if digest else "is missing or cannot be read"
+                yield _degraded("ring", node, f"{node}: its {ring} {how}; copy the current one there")
+        if by_node and not usual:
+            yield _degraded("ring", "", f"{ring} is missing or cannot be read on most nodes")
+
+
+def duration(seconds: float) -> str:
+    """Formats an approximate duration: 90 → 90 s, 7200 → 2 h."""
+    steps: tuple[tuple[float, Callable[[float], str]], ...] = (
+        (120, lambda value: f"{value:.0f} s"),
+        (7200, lambda value: f"{value / 60:.0f} min"),
+        (172_800, lambda value: f"{value / 3600:.0f} h"),
+    )
+    return next((shown(seconds) for limit, shown in steps if seconds < limit), f"{seconds / 86_400:.0f} days")
+
+
+def _degraded(what: str, node: str, text: str) -> Reason:
+    return Reason(Verdict.DEGRADED, what, node, text)
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def _at(node: str) -> str:
+    return "" if node == "-" else f" of {node}"

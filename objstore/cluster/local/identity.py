@@ -1,0 +1,72 @@
+"""Construction of a server's or daemon's cluster and drive identity checks from its settings (decision 28)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from objstore.cluster.local.drive_data import foreign_file
+from objstore.cluster.local.servers import ServerFile
+from objstore.config.cluster import Cluster, load_cluster
+from objstore.config.errors import ConfigError
+from objstore.http.client.peer_identity import ClusterIdentity, calling_as
+from objstore.ring.identity.drive_guard import DriveGuard
+from objstore.ring.identity.places import LivePlaces
+from objstore.runtime.disk.drive_guards import guarding
+from objstore.runtime.disk.fs import Fs
+
+
+def places_of(server: ServerFile) -> LivePlaces:
+    """Returns the devices that the rings place at a storage server."""
+    return LivePlaces(server.swift_dir, server.role.removesuffix("-server"), server.address)
+
+
+def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> DriveGuard:
+    """Returns the guard of a storage server's drives. It writes labels through `fs`, and only reads if `fs` is None."""
+    return DriveGuard(
+        server.devices,
+        identity_of(cluster).cluster,
+        places_of(server),
+        foreign_file=partial(foreign_file, secrets=cluster.secrets),
+        fs=fs,
+    )
+
+
+def drive_paths(server: ServerFile) -> list[Path]:
+    """Returns the drives that the rings place at a storage server, whether or not they are present.
+
+    If the rings do not name the server, every folder under its `devices` may be a drive.
+    """
+    names = places_of(server).current.own_names
+    if names:
+        return [server.devices / name for name in sorted(names)]
+    return sorted(path for path in server.devices.glob("*") if path.is_dir())
+
+
+def inspecting_guards(servers: Iterable[ServerFile]) -> list[DriveGuard]:
+    """Returns read-only guards, for status and doctor. A server whose swift.conf cannot be read is skipped."""
+    guards = []
+    for server in servers:
+        with suppress(ConfigError):  # The checks of the configuration report this.
+            guards.append(drive_guard(server, load_cluster(server.swift_dir)))
+    return guards
+
+
+def drive_problem(guards: Iterable[DriveGuard], name: str) -> str:
+    """Returns why a guard refuses the drive of this name, as "cause; next step", or "" if none does."""
+    return next((problem for guard in guards if (problem := guard.problem(name))), "")
+
+
+def identity_of(cluster: Cluster) -> ClusterIdentity:
+    return ClusterIdentity.of(cluster.secrets, cluster.swift_dir)
+
+
+@contextmanager
+def storage_identity(server: ServerFile, cluster: Cluster) -> Iterator[DriveGuard]:
+    """Makes the components that are built inside the block identify their cluster to peers, and check and label the
+    server's drives."""
+    guard = drive_guard(server, cluster, Fs())
+    with calling_as(identity_of(cluster)), guarding(server.devices, guard):
+        yield guard

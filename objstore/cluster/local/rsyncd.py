@@ -1,0 +1,209 @@
+"""Generation of rsyncd.conf, which limits the directories that other nodes' replicators may write to.
+
+    [object_6200]       the object server at port 6200: the objects and objects-N directories of its drives
+    [container_6201]    the container server: the tmp directories of its drives, where databases arrive
+    [account_6202]      the account server: the same
+
+Modules are writable, but cannot be read or listed. Nothing can be deleted or overwritten in place, and received
+symbolic links are munged. `objstore up` rewrites the file at every start, and runs one rsync daemon on loopback for all
+nodes of a directory. Before each transfer that daemon runs CHECK_SCRIPT, which checks the sender's cluster and the
+drive's label. On a dedicated node, rsync is a system service (etc/rsyncd.conf-sample).
+
+See doc/formats/replication.md and rsyncd.conf(5).
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from objstore.cluster.local.servers import ServerFile
+from objstore.replication.rsync_module import CLUSTER_OPTION, REFUSAL
+from objstore.ring.identity.drive_label import DIRECTORY as LABELS
+from objstore.runtime.net.listen import Address, shown
+
+FILE_NAME = "rsyncd.conf"
+CHECK_NAME = "rsyncd-check.sh"
+CHECK_SCRIPT = f"""\
+# Written by objstore up at every start. rsync runs it before each transfer, with: CLUSTER_ID KIND ADDRESS_PATTERN.
+# It refuses a sender of another cluster, and any folder that the module's own server has not labelled as its drive.
+refuse() {{
+    echo "{REFUSAL}$1"
+    exit 1
+}}
+sender=$(env | sed -n 's/^RSYNC_ARG[0-9]*={CLUSTER_OPTION}//p')
+[ "${{sender:-$1}}" = "$1" ] || refuse "this daemon belongs to another cluster ($1)"
+drive=${{RSYNC_REQUEST#*/}}
+case /$drive/ in */../*) refuse "the path leaves its drive" ;; esac
+drive=${{drive%%/*}}
+for label in "$RSYNC_MODULE_PATH/$drive/{LABELS}/$2"*; do
+    [ -f "$label" ] && read -r cluster name _ address replication _ <"$label" || continue
+    [ "$cluster $name" = "$1 $drive" ] || continue
+    case $address in $3) exit 0 ;; esac
+    case $replication in $3) exit 0 ;; esac
+done
+refuse "$drive is not labelled as a drive of this server; see objstore status on its node"
+"""
+_OURS = re.compile(r"rsync://(?P<ip>127\.0\.0\.1|\{replication_ip\}):(?P<port>[0-9]{1,5})/")
+_FILTERS = {
+    # Hashes and lock files are never transferred, because each drive creates its own.
+    "object": "- /*/*/*/hashes.* - /*/*/*/.lock* + /*/ + /*/objects/*** + /*/objects-*/*** - *",
+    "container": "+ /*/ + /*/tmp/*** - *",
+    "account": "+ /*/ + /*/tmp/*** - *",
+}
+_MAX_CONNECTIONS = 8
+_HEAD = """\
+# {title}
+# The replicators of other nodes can write to every module. No module can be read or listed.
+address = {ip}
+port = {port}
+use chroot = no
+munge symlinks = yes
+numeric ids = yes
+reverse lookup = no
+hosts allow = {hosts}
+read only = no
+write only = yes
+list = no
+max connections = {connections}
+timeout = 900
+refuse options = delete* remove-source-files inplace append append-verify partial* copy-links devices specials
+"""
+_OWNER = """\
+uid = {uid}
+gid = {gid}
+"""
+_MODULE = """
+[{name}]
+path = {path}
+lock file = {lock}
+filter = {filter}
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Listening:
+    """The address on which the rsync daemon of a directory listens."""
+
+    ip: str
+    port: int
+
+
+@dataclass(frozen=True, slots=True)
+class Module:
+    """One module of the rsync daemon.
+
+    name: The module's name in URLs.
+    kind: The kind of server whose files it accepts.
+    path: The parent directory of the drives.
+    address: The address of its server, or None if transfers are not checked.
+    """
+
+    name: str
+    kind: str
+    path: str
+    address: Address | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """The path of a file that contains CHECK_SCRIPT, and this cluster's ID."""
+
+    script: str
+    cluster: str
+
+
+def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> Listening | None:
+    """Returns the rsync daemon's address, from the rsync_module setting of a replicator.
+
+    Returns None if no replicator names a loopback port, as in directories of older releases. With `is_of_several`, the
+    directory is one node of a multi-node cluster, and a {replication_ip} template stands for this node's address.
+    """
+    for server in servers:
+        for section, entries in server.ini.sections.items():
+            entry = entries.get("rsync_module") if section.endswith("-replicator") else None
+            matched = _OURS.match(entry.value.strip()) if entry is not None else None
+            if matched is None or int(matched["port"]) > 65535:
+                continue
+            if matched["ip"].startswith("127."):
+                return Listening(matched["ip"], int(matched["port"]))
+            if is_of_several:
+                return Listening(server.address[0], int(matched["port"]))
+    return None
+
+
+def modules(servers: Iterable[ServerFile]) -> list[Module]:
+    """Returns one module for each storage server. Modules are named by port, because the nodes of a directory share an
+    address."""
+    found = []
+    for server in servers:
+        kind = server.role.removesuffix("-server")
+        if kind in _FILTERS:
+            found.append(Module(f"{kind}_{server.address[1]}", kind, os.path.abspath(server.devices), server.address))
+    return found
+
+
+def text(
+    where: Listening,
+    served: Sequence[Module],
+    lock_file: str,
+    owner: tuple[int, int] | None,
+    others: Iterable[str] = (),
+    check: Check | None = None,
+) -> str:
+    """Returns the text of rsyncd.conf.
+
+    owner: The (uid, gid) of received files when rsync runs as root.
+    others: The addresses and networks that may send files, in addition to the daemon's own address.
+    """
+    parts = [
+        _HEAD.format(
+            title="Written by objstore up at every start.",
+            ip=where.ip,
+            port=where.port,
+            hosts=" ".join(sorted({where.ip, *others})),
+            connections=_MAX_CONNECTIONS * max(1, len(served)),
+        )
+    ]
+    if owner is not None:
+        parts.append(_OWNER.format(uid=owner[0], gid=owner[1]))
+    parts += [_module(module, lock_file) + _check_line(module, check) for module in served]
+    return "".join(parts)
+
+
+def allowed(text: str) -> list[str]:
+    """Returns the `hosts allow` list in the text of an rsyncd.conf. An empty list means that all hosts are allowed."""
+    lines = (line.partition("=") for line in text.splitlines())
+    return next((value.split() for name, _, value in lines if name.strip() == "hosts allow"), [])
+
+
+def sample() -> str:
+    """Returns the text of etc/rsyncd.conf-sample, for a dedicated node."""
+    head = _HEAD.format(
+        title="rsyncd.conf for a storage node. Set hosts allow to the replication network of all nodes.",
+        ip="0.0.0.0",
+        port=873,
+        hosts="10.0.0.0/8",
+        connections=_MAX_CONNECTIONS * len(_FILTERS),
+    )
+    served = [Module(kind, kind, "/srv/node") for kind in _FILTERS]
+    owner = "uid = swift\ngid = swift\n"
+    return head + owner + "".join(_module(module, "/run/lock/rsync-objstore") for module in served)
+
+
+def _check_line(module: Module, check: Check | None) -> str:
+    if check is None or module.address is None:
+        return ""
+    ip, port = module.address
+    # This is a shell pattern, in which the brackets of an IPv6 address need escaping.
+    pattern = f"*:{port}" if ip in ("0.0.0.0", "::") else shown(module.address).replace("[", "[[]")
+    return f"pre-xfer exec = {shlex.join(['/bin/sh', check.script, check.cluster, module.kind, pattern])}\n"
+
+
+def _module(module: Module, lock_file: str) -> str:
+    # Each module has its own lock file, because rsync counts connections per lock file.
+    lock = f"{lock_file}.{module.name}"
+    return _MODULE.format(name=module.name, path=module.path, lock=lock, filter=_FILTERS[module.kind])

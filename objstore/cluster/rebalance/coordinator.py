@@ -1,0 +1,334 @@
+"""The ring coordinator: the one node that keeps the ring builders, and plans and applies every change of drives.
+
+A change is a compare-and-swap on the ring version for which it was planned. This module has the lock, the version check
+and the refusals. ring_store.py handles the files and crash recovery, and placement.py computes the effect of a change.
+The lock is the directory's .lock file, which objstore-ring-builder also takes.
+
+A ring lists the replicas that its step moves, and their old copies stay in the quorum (ring/moves.py). The old copies
+leave it with the next step, or with end_moves() after the last step. Other changes keep them.
+
+Operators can still work by hand. A builder that was edited is adopted under a new version at the next access. A ring
+that no local builder produced is reported and never overwritten.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Protocol
+
+from objstore.cluster.rebalance.changes import Change, Continue, RemoveNode
+from objstore.cluster.rebalance.device_changes import ChangeRefused, is_concerned, unknown
+from objstore.cluster.rebalance.placement import Placed, place
+from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.rebalance.ring_store import RingStore
+from objstore.cluster.state.ring_manifest import Manifest, RingSet
+from objstore.core.errors import DomainError
+from objstore.ring.builder.state import RingBuilder
+from objstore.ring.model import Move
+from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.disk.fs import Fs
+
+LOCK_TIMEOUT_S = 15.0
+MIN_PART_HOURS = 1
+_TICKS_PER_S = 100_000
+_HOUR_S = 3600
+_RELEASED = (
+    "{count} old replicas of the last step leave their quorums; a partition whose new replica is not in sync yet then "
+    "needs all its other replicas (objstore status lists such drives)"
+)
+
+
+class VersionConflict(DomainError):
+    """The rings have changed since the plan was computed."""
+
+    def __init__(self, expected: int, found: int) -> None:
+        super().__init__(f"the rings are at version {found}, but the plan was made for version {expected}; plan again")
+        self.expected = expected
+        self.found = found
+
+
+class ForeignRing(DomainError):
+    """Some rings were not produced by the builders beside them. Each reason is a message that gives the next step."""
+
+    def __init__(self, reasons: list[str]) -> None:
+        super().__init__("; ".join(reasons))
+        self.reasons = tuple(reasons)
+
+
+class Planner(Protocol):
+    """The interface through which commands use a local or remote coordinator (cluster/agent/client.py)."""
+
+    def version(self) -> int: ...
+
+    def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan: ...
+
+    def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet: ...
+
+
+@dataclass(frozen=True, slots=True)
+class _Snapshot:
+    """The state from which a plan is computed.
+
+    foreign: Messages about rings that no local builder produced. If there are any, `builders` is empty.
+    moves: The moving replicas of each ring that has a builder.
+    """
+
+    manifest: Manifest
+    foreign: list[str]
+    builders: Mapping[str, RingBuilder]
+    moves: Mapping[str, Mapping[int, Move]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Decision:
+    """The result of planning a change.
+
+    builders: The builders after the change, by ring name.
+    arrived: The names of the rings whose earlier moves end with this change.
+    """
+
+    plan: ChangePlan
+    builders: Mapping[str, RingBuilder]
+    arrived: Collection[str]
+
+
+class Holder:
+    """The coordinator of the builders and rings in `etc`. A file lock serializes access across processes.
+
+    In addition to the documented errors, every method can raise LockTimeout, OSError, or DomainError for a file that
+    cannot be read.
+    """
+
+    def __init__(self, etc: Path, fs: Fs | None = None, clock: Clock | None = None) -> None:
+        self._fs = fs or Fs()
+        self._clock = clock or SystemClock()
+        self._store = RingStore(etc, self._fs)
+        # The file signatures from the last time that the files matched the manifest. Polling costs one stat per file.
+        self._seen: tuple[object, ...] | None = None
+        self._manifest = Manifest()
+
+    def repair(self) -> None:
+        """Completes a change that a crash interrupted. Changes nothing if there is none."""
+        if self._store.is_interrupted:
+            with self._locked():
+                self._store.recover()
+
+    def version(self) -> int:
+        """Returns the current version of the rings."""
+        with self._opened() as manifest:
+            return manifest.version
+
+    def rings(self) -> RingSet:
+        """Returns the rings that every node should have. Raises ForeignRing."""
+        with self._opened() as manifest:
+            foreign = self._foreign(manifest)
+            if foreign:
+                raise ForeignRing(foreign)
+            return self._store.ring_set(manifest)
+
+    def foreign(self) -> list[str]:
+        """Returns a message for each ring that no local builder produced."""
+        with self._opened() as manifest:
+            return self._foreign(manifest)
+
+    def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
+        """Computes the effect of a change without applying it. Refusals are returned in the plan."""
+        return self._decide(change, self._snapshot(), usage or Usage()).plan
+
+    def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet:
+        """Applies the first step of a change to all rings atomically, and returns the rings.
+
+        `usage` should be the value that was used for the plan. Raises VersionConflict if the rings are not at
+        `expected_version`, or ChangeRefused.
+        """
+        snapshot = self._snapshot()
+        _check_version(snapshot.manifest, expected_version)
+        decision = self._decide(change, snapshot, usage or Usage())
+        if decision.plan.refusals:
+            raise ChangeRefused(*decision.plan.refusals)
+        with self._opened() as manifest:
+            _check_version(manifest, expected_version)
+            if not decision.builders:
+                return self._store.ring_set(manifest)
+            return self._install(decision, manifest)
+
+    def following(self) -> Manifest:
+        """Returns the manifest, which records whether the last change has further steps."""
+        with self._opened() as manifest:
+            return manifest
+
+    def pause(self, is_paused: bool) -> None:
+        """Pauses or resumes automatic steps, including those of later changes."""
+        with self._opened() as manifest:
+            if manifest.is_paused != is_paused:
+                self._write_manifest(replace(manifest, is_paused=is_paused))
+
+    def go_on(self, expected_version: int) -> int:
+        """Applies the next step of the last change, and returns the number of replicas moved, or 0 if no step was left.
+
+        The caller has established that all earlier moves are complete, so min_part_hours is not waited for. Raises the
+        same errors as apply().
+        """
+        decision = self._next_step(expected_version)
+        moves = sum(ring.steps[0].moves for ring in decision.plan.rings)
+        with self._opened() as manifest:
+            _check_version(manifest, expected_version)
+            if moves:
+                self._install(decision, manifest)
+            else:
+                self._write_manifest(replace(manifest, has_more=False))
+        return moves
+
+    def end_moves(self, expected_version: int) -> bool:
+        """Removes the old replicas from their quorums, once every moved replica is in sync at its destination.
+
+        Returns False, and changes nothing, while there is a foreign ring. Raises VersionConflict.
+        """
+        with self._opened() as manifest:
+            _check_version(manifest, expected_version)
+            if self._foreign(manifest):
+                return False
+            self._done(self._store.install({}, manifest, has_more=manifest.has_more, arrived=self._store.ring_names()))
+        return True
+
+    def foresee(self, expected_version: int) -> None:
+        """Raises the error that go_on() would raise, without changing anything."""
+        self._next_step(expected_version)
+
+    def unproven_wait_s(self, *, is_from_now: bool = False) -> int:
+        """Returns the seconds until min_part_hours, but at least an hour, have passed since the last move in any ring.
+
+        A step waits this long if there is no evidence that the earlier moves are complete. With `is_from_now`, the last
+        move is taken to be now.
+        """
+        with self._opened():
+            builders = [self._store.builder(name) for name in self._store.builder_names()]
+        now_s = self._now_s()
+        return max((_hours_left_s(builder, now_s, is_from_now=is_from_now) for builder in builders), default=0)
+
+    def rebuild_from_rings(self, min_part_hours: int = MIN_PART_HOURS) -> RingSet:
+        """Recreates the builders that are missing or do not match their rings from the ring files, and keeps the
+        others.
+
+        A ring does not record when its partitions moved, so every partition counts as just moved. The version continues
+        from the one in rings.json, which was distributed with the rings.
+        """
+        with self._locked():
+            self._store.recover()
+            builders = {}
+            for name in self._store.ring_names():
+                if not self._store.is_of_builder(name):
+                    builders[name] = RingBuilder.from_ring(self._store.ring(name), min_part_hours)
+                    builders[name].note_all_moved(self._now_s())
+            return self._done(self._store.rebuilt(builders, self._now_s()))
+
+    @contextmanager
+    def _locked(self) -> Iterator[None]:
+        with self._fs.lock(str(self._store.etc / ".lock"), LOCK_TIMEOUT_S):
+            yield
+
+    @contextmanager
+    def _opened(self) -> Iterator[Manifest]:
+        """Takes the lock, recovers from a crash, adopts manual changes, and yields the manifest."""
+        with self._locked():
+            self._store.recover()
+            if self._seen is None or self._seen != self._store.signatures():
+                self._manifest = self._store.taken_over()
+                self._seen = self._store.signatures()
+            yield self._manifest
+
+    def _write_manifest(self, manifest: Manifest) -> None:
+        self._store.mark(manifest)
+        self._manifest, self._seen = manifest, self._store.signatures()
+
+    def _install(self, decision: _Decision, manifest: Manifest) -> RingSet:
+        has_more = decision.plan.step_count > 1
+        return self._done(self._store.install(decision.builders, manifest, has_more=has_more, arrived=decision.arrived))
+
+    def _done(self, manifest: Manifest) -> RingSet:
+        self._manifest, self._seen = manifest, self._store.signatures()
+        return self._store.ring_set(manifest)
+
+    def _foreign(self, manifest: Manifest) -> list[str]:
+        return [
+            f"{self._store.ring_path(name)} was not made from a builder here; put its builder beside it, or adopt the "
+            f"ring as it is with: objstore ring rebuild {self._store.etc.parent}"
+            for name in self._store.foreign_names(manifest)
+        ]
+
+    def _snapshot(self) -> _Snapshot:
+        """Reads the state under the lock. Planning happens outside the lock, because it takes seconds for a large
+        ring."""
+        with self._opened() as manifest:
+            foreign = self._foreign(manifest)
+            names = [] if foreign else self._store.builder_names()
+            builders = {name: self._store.builder(name) for name in names}
+            return _Snapshot(manifest, foreign, builders, {name: self._store.moves(name) for name in names})
+
+    def _decide(self, change: Change, snapshot: _Snapshot, usage: Usage, *, has_arrived: bool = False) -> _Decision:
+        """Plans a change. `has_arrived` means that every node has reported that the earlier moves are complete."""
+        refusals, builders = list(snapshot.foreign), snapshot.builders
+        affected = [name for name, builder in builders.items() if is_concerned(name, builder, change)]
+        if not affected and not refusals:
+            if builders and isinstance(change, RemoveNode):
+                note = f"{change.node.name} has no drives in the rings, so the rings do not change"
+                return _Decision(ChangePlan(snapshot.manifest.version, (), notes=(note,)), {}, ())
+            refusals = [unknown(change, builders)]
+        placed: dict[str, Placed] = {}
+        arrived, now_s = [], self._now_s()
+        for name in affected:
+            builder, moves = builders[name], snapshot.moves[name]
+            if has_arrived or (isinstance(change, Continue) and not builder.seconds_until_moves(now_s)):
+                arrived.append(name)
+            elif moves and not isinstance(change, Continue):
+                # A partition has only one move at a time, however long ago that move began.
+                builder.hold(moves, now_s)
+            try:
+                placed[name] = place(name, builder, change, now_s, usage)
+            except ChangeRefused as error:
+                refusals += error.reasons
+        notes = dict.fromkeys(note for each in placed.values() for note in each.notes)
+        released = 0 if has_arrived else sum(len(snapshot.moves[name]) for name in arrived)
+        if released:
+            notes[_RELEASED.format(count=released)] = None
+        plan = ChangePlan(
+            snapshot.manifest.version,
+            tuple(each.moves for each in placed.values()),
+            tuple(dict.fromkeys(refusals)),
+            tuple(notes),
+            released,
+        )
+        return _Decision(plan, {name: each.builder for name, each in placed.items()}, arrived)
+
+    def _next_step(self, expected_version: int) -> _Decision:
+        """Plans the next automatic step. Raises VersionConflict or ChangeRefused."""
+        snapshot = self._snapshot()
+        _check_version(snapshot.manifest, expected_version)
+        by_hand = [name for name, builder in snapshot.builders.items() if builder.is_changed]
+        if by_hand:
+            raise ChangeRefused(f"{', '.join(by_hand)}: the builder was changed by hand and not rebalanced")
+        for builder in snapshot.builders.values():
+            if builder.waiting_count(self._now_s()):
+                builder.pretend_min_part_hours_passed()
+        decision = self._decide(Continue(), snapshot, Usage(), has_arrived=True)
+        if decision.plan.refusals:
+            raise ChangeRefused(*decision.plan.refusals)
+        return decision
+
+    def _now_s(self) -> int:
+        return self._clock.now().ticks // _TICKS_PER_S
+
+
+def _check_version(manifest: Manifest, expected: int) -> None:
+    if manifest.version != expected:
+        raise VersionConflict(expected, manifest.version)
+
+
+def _hours_left_s(builder: RingBuilder, now_s: int, *, is_from_now: bool) -> int:
+    if builder.last_moves is None:
+        return 0
+    passed_s = 0 if is_from_now else max(0, now_s - builder.last_moves_epoch_s)
+    return max(0, max(builder.min_part_hours, 1) * _HOUR_S - passed_s)

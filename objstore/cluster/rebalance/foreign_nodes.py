@@ -1,0 +1,126 @@
+"""Foreign nodes: storage servers in the rings that belong to no member of the cluster, such as Swift's servers.
+
+The only state that they report is the MD5 of their ring files, through GET /recon/ringmd5. A server with different
+rings does not replicate to the new locations of partitions, so the next step must wait until an operator has copied the
+rings there. cluster/rebalance/steps.py has the rule for servers that do not report their rings.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import socket
+import time
+from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from functools import partial
+from pathlib import Path
+
+from objstore.cluster.fan_out import AT_ONCE, AtOnce
+from objstore.cluster.state.ring_manifest import RING_SUFFIX
+from objstore.cluster.trust.channel import Answer, ChannelError, answer_on
+from objstore.http.protocol.head import HeadError, head_bytes
+from objstore.http.status import HTTPStatus
+from objstore.ring.formats.ring_file import load
+from objstore.runtime.net.listen import Address, shown
+
+ASK_S = 3.0
+ALL_S = 15.0
+"""Timeout for querying all servers. If there are more than AT_ONCE, some are queried in sequence."""
+AGAIN_S = 60.0
+_RESPONSE_BYTES_MAX = 1 << 18
+Digests = Mapping[str, str]
+"""The hexadecimal MD5 of each ring file, by base name."""
+
+
+class ForeignNodes:
+    """The foreign nodes in the rings in `etc`. The methods raise OSError or RingFileError if a ring cannot be read."""
+
+    def __init__(
+        self,
+        etc: Path,
+        at_once: AtOnce,
+        monotonic: Callable[[], float] = time.monotonic,
+        ask: Callable[[Address], Digests | None] | None = None,
+    ) -> None:
+        """Stores the dependencies. `ask` returns a server's ring digests, or None if it reports none, and must not
+        raise."""
+        self._etc = etc
+        self._at_once = at_once
+        self._monotonic = monotonic
+        self._ask = ask or ring_digests
+        self._found: tuple[int, Mapping[Address, Digests]] = (-1, {})
+        self._behind: tuple[int, float, list[Address]] = (-1, 0.0, [])
+
+    def among(self, known: AbstractSet[Address], version: int) -> list[Address]:
+        """Returns the servers in the rings of this version that are not in `known`."""
+        return sorted(self._rings_of(known, version))
+
+    def behind(self, known: AbstractSet[Address], version: int) -> list[Address]:
+        """Returns the foreign servers that report different rings. The result is cached for RECHECK_INTERVAL_S."""
+        checked_version, checked_s, found = self._behind
+        if checked_version != version or self._monotonic() - checked_s >= AGAIN_S:
+            found = self._query_all(self._rings_of(known, version))
+            self._behind = version, self._monotonic(), found
+        return found
+
+    def _rings_of(self, known: AbstractSet[Address], version: int) -> Mapping[Address, Digests]:
+        """Returns the ring digests that each foreign server should have."""
+        if self._found[0] != version:
+            found: dict[Address, dict[str, str]] = {}
+            for path in self._etc.glob(f"*{RING_SUFFIX}"):
+                digest = hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()
+                for device in load(path).devices:
+                    if device is not None and (device.ip, device.port) not in known:
+                        found.setdefault((device.ip, device.port), {})[path.name] = digest
+            self._found = version, found
+        return self._found[1]
+
+    def _query_all(self, expected: Mapping[Address, Digests]) -> list[Address]:
+        addresses = sorted(expected)
+        reported: dict[Address, Digests | None] = {}
+
+        def visit(group: Sequence[Address]) -> None:
+            for address in group:
+                reported[address] = self._ask(address)
+
+        groups = [addresses[start::AT_ONCE] for start in range(min(AT_ONCE, len(addresses)))]
+        self._at_once({shown(group[0]): partial(visit, group) for group in groups}, ALL_S)
+        return [address for address in addresses if _has_other_rings(reported.get(address), expected[address])]
+
+
+def _has_other_rings(reported: Digests | None, expected: Digests) -> bool:
+    return reported is not None and any(reported.get(name) != digest for name, digest in expected.items())
+
+
+def ring_digests(address: Address, timeout_s: float = ASK_S) -> Digests | None:
+    """Returns a storage server's ring digests, or None if it does not report them. Blocks for `timeout_s` at most."""
+    response = ask_server(address, "GET /recon/ringmd5", timeout_s)
+    return None if response is None else parsed(response.body)
+
+
+def ask_server(address: Address, request: str, timeout_s: float) -> Answer | None:
+    """Sends `request`, a method and a path, and returns the response if it is a 200, or else None. Blocks for
+    `timeout_s` at most."""
+    deadline = time.monotonic() + timeout_s
+    headers = [("Host", shown(address)), ("Connection", "close"), ("Content-Length", "0")]
+    try:
+        with socket.create_connection(address, timeout_s) as sock:
+            sock.sendall(head_bytes(f"{request} HTTP/1.1", headers))
+            response = answer_on(sock, shown(address), deadline, _RESPONSE_BYTES_MAX)
+    except (OSError, ChannelError, HeadError):
+        return None
+    return response if response.status == HTTPStatus.OK else None
+
+
+def parsed(body: bytes) -> Digests | None:
+    """Parses a body such as {"/etc/swift/object.ring.gz": MD5} into digests by base name. Returns None if it is
+    invalid."""
+    try:
+        value = json.loads(body)
+    except (ValueError, RecursionError):
+        return None
+    if not isinstance(value, dict) or not all(isinstance(each, str) for each in value.values()):
+        return None
+    return {os.path.basename(path): digest for path, digest in value.items()}

@@ -1,0 +1,150 @@
+"""Inspection and preparation of a node's drives, by a local command or by the agent on behalf of a remote one.
+
+Inspection changes nothing. A drive is prepared before it is added to the rings: its directory must exist, be mounted if
+the node's drives are mount points, be writable, support extended attributes, and hold no data that could resurrect
+deleted objects.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.drive_state import disk_fact
+from objstore.cluster.local.identity import places_of
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, glance
+from objstore.cluster.rebalance.messages import usage_of, usage_to_json
+from objstore.cluster.rebalance.plan import Usage
+from objstore.cluster.rebalance.usage import measured
+from objstore.cluster.setup import drive_weights
+from objstore.cluster.setup.drives import DriveError, Drives, check_data, check_unused
+from objstore.cluster.setup.init import InitError, check_directory
+from objstore.cluster.state.ring_manifest import RING_SUFFIX
+from objstore.cluster.strict_json import Fields
+from objstore.config.cluster import load_cluster
+from objstore.consistency.sync_state import withhold
+from objstore.ring.formats.ring_file import load
+from objstore.ring.identity.drive_label import Label, remove_labels
+from objstore.ring.identity.places import Places
+from objstore.ring.model import Ring
+from objstore.runtime.disk.devices import is_safe_name
+from objstore.runtime.disk.fs import Fs
+
+
+@dataclass(frozen=True, slots=True)
+class Look:
+    """The result of inspecting drives.
+
+    left: The number of partitions and async pendings on the drives, or None if a drive could not be inspected.
+    weight: The new drive's weight by size, or None if it has no file system of its own.
+    """
+
+    left: int | None
+    weight: int | None = None
+    usage: Usage = field(default_factory=Usage)
+
+    def to_json(self) -> dict[str, Any]:
+        """Returns the result as JSON values."""
+        return {"left": self.left, "weight": self.weight, "usage": usage_to_json(self.usage)}
+
+
+def look_of(fields: Fields) -> Look:
+    """Parses the output of to_json() from another node. Raises BadFields."""
+    left = None if fields.plain().get("left") is None else fields.number("left")
+    is_weighed = fields.plain().get("weight") is not None
+    weight = fields.number("weight", 1, drive_weights.WEIGHT_MAX) if is_weighed else None
+    return Look(left, weight, usage_of(fields.object("usage")))
+
+
+@dataclass(frozen=True)
+class LocalDrives:
+    """The drives of the node named `node`, whose servers run on this machine. Every method can raise ConfigError."""
+
+    directory: ClusterDirectory
+    node: str
+
+    def look(self, held: Sequence[str] = (), new: str = "") -> Look:
+        """Inspects the node's drives. Blocks for as long as the drives do. Raises DriveError.
+
+        held: The drives whose partitions are counted.
+        new: The name of a drive to be added, or "".
+        """
+        servers = [server for server in glance(self.directory) if server.node != PROXY_NODE]
+        path = self.path(new) if new else None
+        usage = measured(servers, self._rings(), [] if path is None else [path])
+        return Look(self.left_on(held), None if path is None else drive_weights.of_own_file_system(path), usage)
+
+    def left_on(self, drives: Sequence[str]) -> int | None:
+        """Returns the number of partitions and async pendings on the drives, or None if a drive cannot be inspected."""
+        server, total = self._server(), 0
+        for drive in drives:
+            fact = disk_fact(self.node, self.path(drive), server.settings.mount_check)
+            if fact.problem:
+                return None
+            total += fact.partitions + fact.pending
+        return total
+
+    def prepare(self, drive: str, *, may_have_data: bool) -> None:
+        """Prepares a drive for use. With `may_have_data`, it may hold data of this cluster. Raises DriveError or
+        OSError."""
+        server, path = self._server(), self.path(drive)
+        if server.settings.mount_check and not os.path.ismount(path):
+            raise DriveError(
+                f"{path}: nothing is mounted there; mount the drive first, or set mount_check = no in {server.ini.path}"
+            )
+        if path.is_symlink():
+            raise DriveError(f"{path}: is a symbolic link, which rsync does not follow; mount the drive there")
+        if not path.parent.is_dir() and self.directory.nodes not in path.parents:
+            raise DriveError(f"{path.parent}: the directory does not exist; create it, or mount the drive at {path}")
+        try:
+            check_directory(path, Fs())
+        except InitError as error:
+            raise DriveError(str(error)) from None
+        check_data(Drives(path.parent, (drive,), server.settings.mount_check), load_cluster(server.swift_dir).secrets)
+        places = [places_of(each).current for each in self._servers()]
+        # A drive that is in the rings at this very place keeps its labels; the plan refuses to add it again.
+        is_new = not any(drive in each.own_names for each in places)
+        if is_new:
+            check_unused(path, partial(_is_in_use, places, may_have_data))
+        if self.left_on([drive]) and not may_have_data:
+            raise DriveError(
+                f"{path}: already holds partitions, which could bring back deleted objects; empty it, or use "
+                "--keep-data if it left the rings less than reclaim_age (a week) ago"
+            )
+        if is_new:
+            remove_labels(Fs(), path)
+        withhold(Fs(), path)
+
+    def path(self, drive: str) -> Path:
+        """Returns the path of a drive. The name may come from another node, so an unsafe one raises DriveError."""
+        if not is_safe_name(drive):
+            raise DriveError(f"{drive!r:.80}: expected the name of a drive: letters, digits and any of _.-~")
+        return Path(os.path.abspath(self._server().devices)) / drive
+
+    def _server(self) -> ServerFile:
+        """Returns the node's object server. All three storage servers use the same drives."""
+        server = next((each for each in self._servers() if each.role == "object-server"), None)
+        if server is None:
+            raise DriveError(f"{self.node}: {self.directory.root} has no object server for this node")
+        return server
+
+    def _servers(self) -> list[ServerFile]:
+        return [each for each in glance(self.directory, with_removed=True) if each.node == self.node]
+
+    def _rings(self) -> Mapping[str, Ring]:
+        paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
+        return {path.name.removesuffix(RING_SUFFIX): load(path) for path in paths}
+
+
+def _is_in_use(places: Sequence[Places], may_have_data: bool, label: Label) -> bool:
+    """Returns whether a label names a drive in the rings. With --keep-data, a drive may take another name on its own
+    node, as in `drive replace OLD NEW`."""
+    address = label.addresses[0]
+    return any(
+        each.has(address, label.name) and not (may_have_data and address in each.own_addresses) for each in places
+    )

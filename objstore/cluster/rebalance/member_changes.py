@@ -1,0 +1,59 @@
+"""Ring changes that also change the members. A node that is removed from the rings is removed from the members too.
+
+The rings change first. A crash in between leaves a member without drives, and repeating the removal completes it.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from objstore.cluster.rebalance.changes import Change, NodeAddress, RemoveNode
+from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.node_addresses import devices_of
+from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.state.members import Members
+from objstore.cluster.state.membership import Membership
+from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
+from objstore.ring.formats.ring_file import load
+
+
+class MemberChanges:
+    """Changes on the coordinator's agent. The methods raise NotCoordinator, MembersError and the errors of
+    RingCoordinator."""
+
+    def __init__(self, etc: Path, membership: Membership, holder: Holder) -> None:
+        self._etc = etc
+        self._membership = membership
+        self._coordinator = holder
+
+    def plan(self, change: Change, usage: Usage) -> ChangePlan:
+        if _leaving(change, self._membership.require_holder()) is not None and self._is_without_drives(change):
+            note = "the node has no drives in the rings, and will be removed from the members"
+            return ChangePlan(self._coordinator.version(), (), notes=(note,))
+        return self._coordinator.plan(change, usage)
+
+    def apply(self, change: Change, expected_version: int, usage: Usage) -> RingSet:
+        removed_id = _leaving(change, self._membership.require_holder())
+        if removed_id is not None and self._is_without_drives(change):
+            rings = self._coordinator.rings()
+        else:
+            rings = self._coordinator.apply(change, expected_version, usage)
+        if removed_id is not None:
+            self._membership.change(lambda now: now.left_by(removed_id))
+        return rings
+
+    def _is_without_drives(self, change: Change) -> bool:
+        node: NodeAddress | None = getattr(change, "node", None)
+        rings = {path.name.removesuffix(RING_SUFFIX): load(path) for path in self._etc.glob(f"*{RING_SUFFIX}")}
+        return node is not None and not any(
+            devices_of(ring, name.partition("-")[0], node) for name, ring in rings.items()
+        )
+
+
+def _leaving(change: Change, members: Members) -> str | None:
+    """Returns the id of the node that a change removes, if any. Raises MembersError if that node cannot be removed."""
+    if not isinstance(change, RemoveNode):
+        return None
+    node = members.named(change.node.name)
+    members.left_by(node.id)
+    return node.id

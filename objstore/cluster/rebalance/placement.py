@@ -1,0 +1,222 @@
+"""The effect of a change on one ring: its devices, the steps in which partitions move, and any refusals.
+
+coordinator.py calls this module, which does no I/O, for every ring that a change affects. The rules, by priority, are:
+
+1. A replica that might be the last one is never given up. A drive leaves only when it is empty or known to be dead.
+2. The replicas of a partition are in different failure domains if there are enough domains. To achieve that, drives
+   take more than their weight (overload) while they have free space. A plan that would still put two replicas into one
+   domain is refused.
+3. Each step moves at most one replica of a partition, and the next step waits for min_part_hours
+   (ring/builder/rebalance.py).
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from objstore.cluster.rebalance import device_changes
+from objstore.cluster.rebalance.changes import AddDrives, Change
+from objstore.cluster.rebalance.device_changes import ChangeRefused
+from objstore.cluster.rebalance.plan import DriveMoves, Place, RingMoves, Step, Usage
+from objstore.ring.builder.state import BuilderError, RingBuilder
+from objstore.runtime.net.listen import shown
+
+STEPS_SHOWN = 6
+"""Maximum number of steps in a plan. A drain needs one for each replica that a partition has on the drained drives,
+which is usually three at most."""
+_OVERLOAD_GRAIN = 1000
+"""Overloads are rounded up to a tenth of a percent, because they are shown to users."""
+
+
+@dataclass(frozen=True, slots=True)
+class Placed:
+    """A planned change of one ring.
+
+    builder: The builder after the first step.
+    notes: Messages that the operator should read before confirming.
+    """
+
+    builder: RingBuilder
+    moves: RingMoves
+    notes: tuple[str, ...]
+
+
+def place(ring: str, builder: RingBuilder, change: Change, now_s: int, usage: Usage) -> Placed:
+    """Plans a change of one ring without modifying `builder`. The result is deterministic. Raises ChangeRefused."""
+    changed = copy.deepcopy(builder)
+    try:
+        notes = device_changes.make(changed, ring, change, now_s)
+        return _Trial(ring, builder, changed, notes, now_s, usage).best(is_growing=isinstance(change, AddDrives))
+    except BuilderError as error:
+        raise ChangeRefused(f"{ring} ring: {error}") from None
+
+
+@dataclass(frozen=True, slots=True)
+class _Trial:
+    """A change of one ring, which can be placed by weight alone or with overload to keep replicas apart.
+
+    `changed` has the new devices and the old partition table. Neither it nor `before` is modified.
+    """
+
+    ring: str
+    before: RingBuilder
+    changed: RingBuilder
+    notes: list[str]
+    now_s: int
+    usage: Usage
+
+    def best(self, *, is_growing: bool) -> Placed:
+        """Places by weight, unless that would put replicas into the same failure domain.
+
+        Adding drives also separates replicas that share a domain already. Other changes move no more than they must.
+        """
+        if self._needed_overload() <= self.changed.overload:
+            return self._by_weight()
+        if is_growing:
+            apart, full = self._apart()
+            return apart if full is None else self._together(full)
+        try:
+            return self._by_weight()
+        except ChangeRefused as error:
+            apart, full = self._apart()
+            if full is not None:
+                raise ChangeRefused(*error.reasons, f"{self.ring} ring: {full}, so it cannot take them") from None
+            return apart
+
+    def _needed_overload(self) -> float:
+        """Returns the overload at which no domain needs two replicas of a partition while another has none."""
+        return math.ceil(self.changed.plan().required_overload * _OVERLOAD_GRAIN - 1e-6) / _OVERLOAD_GRAIN
+
+    def _by_weight(self, *more: str) -> Placed:
+        return _placed(
+            self.ring, self.before, copy.deepcopy(self.changed), self.now_s, self.usage, [*self.notes, *more]
+        )
+
+    def _apart(self) -> tuple[Placed, str | None]:
+        """Returns the placement with the overload that keeps replicas apart, and a message about a drive that lacks the
+        space for it, if there is one."""
+        builder, overload = copy.deepcopy(self.changed), self._needed_overload()
+        builder.set_overload(overload)
+        note = (
+            f"{self.ring} ring: overload becomes {overload:.1%}, to keep the replicas of each partition in different "
+            "failure domains"
+        )
+        placed = _placed(self.ring, self.before, builder, self.now_s, self.usage, [*self.notes, note])
+        return placed, next(_overfilled(placed.moves, self.usage), None)
+
+    def _together(self, full: str) -> Placed:
+        """Places by weight, because there is not enough free space to keep replicas apart."""
+        return self._by_weight(
+            f"{self.ring} ring: {full}, so the replicas of some partitions share a failure domain until space is added"
+        )
+
+
+def _placed(ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, usage: Usage, notes: list[str]) -> Placed:
+    seed = f"{ring} {changed.version}"
+    changed.rebalance(now_s=now_s, seed=seed)
+    first = Step(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
+    last = copy.deepcopy(changed)
+    found, is_more = _following(last, first, now_s, seed)
+    moves = RingMoves(ring, found, is_more, usage.partition_bytes.get(ring), _drive_moves(before, last))
+    together = 0 if is_more else _newly_colocated(before, last)
+    if together:
+        raise ChangeRefused(
+            f"{ring} ring: {together} replicas would share a failure domain with another replica of their partition, "
+            "although other domains are available; add drives to the other domains first, or lower the replica count"
+        )
+    full = [f"{ring} ring: {text}, so it will refuse uploads" for text in _overfilled(moves, usage)]
+    return Placed(changed, moves, (*notes, *full))
+
+
+# Steps
+
+
+def _following(builder: RingBuilder, first: Step, now_s: int, seed: str) -> tuple[tuple[Step, ...], bool]:
+    """Returns the first and the following steps, and whether there are more than STEPS_SHOWN. Rebalances `builder` as
+    if the time had passed."""
+    found = [first]
+    while len(found) <= STEPS_SHOWN:
+        wait_s, moved = _next_step(builder, now_s, seed)
+        if not moved:
+            return tuple(found), False
+        now_s += wait_s
+        found.append(Step(moved, wait_s))
+    return tuple(found[:STEPS_SHOWN]), True
+
+
+def _next_step(builder: RingBuilder, now_s: int, seed: str) -> tuple[int, int]:
+    """Returns the seconds to wait and the number of replicas that move then.
+
+    A replica that shares a host with another need not wait, so a rebalance without delay is tried first.
+    """
+    for wait_s in sorted({0, builder.seconds_until_moves(now_s)}):
+        report = builder.rebalance(now_s=now_s + wait_s, seed=seed)
+        if report.changed_partitions:
+            return wait_s, report.moved_count + report.placed_count
+    return 0, 0
+
+
+# Measurements
+
+
+def _drive_moves(before: RingBuilder, after: RingBuilder) -> tuple[DriveMoves, ...]:
+    gains, gives = Counter[Place](), Counter[Place]()
+    old_places, new_places = _places(before), _places(after)
+    for row_number, row in enumerate(after.rows or ()):
+        old_row = before.rows[row_number] if before.rows and row_number < len(before.rows) else ()
+        for partition, device in enumerate(row):
+            new = new_places[device]
+            old = old_places.get(old_row[partition]) if partition < len(old_row) else None
+            if old != new:
+                gains[new] += 1
+                if old is not None:
+                    gives[old] += 1
+    return tuple(DriveMoves(*place, gains[place], gives[place]) for place in sorted({*gains, *gives}))
+
+
+def _overfilled(moves: RingMoves, usage: Usage) -> Iterator[str]:
+    """Yields a message for each drive that would receive more than its free space, where that is known."""
+    for drive in moves.drives:
+        free_bytes = usage.room.get((drive.ip, drive.port, drive.device))
+        incoming_bytes = (drive.gains - drive.gives) * (moves.partition_bytes or 0)
+        if free_bytes is not None and incoming_bytes > free_bytes:
+            where = f"{shown((drive.ip, drive.port))}/{drive.device}"
+            yield f"{where} would receive {incoming_bytes} bytes but has only {free_bytes} free"
+
+
+def _places(builder: RingBuilder) -> dict[int, Place]:
+    return {device.id: (device.ip, device.port, device.device) for device in builder.live_devices()}
+
+
+def _newly_colocated(before: RingBuilder, after: RingBuilder) -> int:
+    """Counts the additional replicas that share a failure domain with another replica of their partition, although
+    other domains could take them.
+
+    Returns the highest count among regions, zones, hosts and drives.
+    """
+    together, still = _together(before), _together(after)
+    plan, excess = after.plan(), Counter[int]()
+    for number, tier in enumerate(plan.names):
+        if plan.share[number] > 0:
+            excess[len(tier)] += _beyond(after.graph.get(tier, ()), plan.spread[number])
+    return max((min(still[level] - together[level], excess[level]) for level in excess), default=0)
+
+
+def _together(builder: RingBuilder) -> Counter[int]:
+    """Counts the replicas that share a domain with another replica of their partition, by level (1 region to 4
+    drive)."""
+    found = Counter[int]()
+    if builder.rows is not None and any(device.weight > 0 for device in builder.live_devices()):
+        builder.recalculate_dispersion()
+        for tier, histogram in builder.graph.items():
+            found[len(tier)] += _beyond(histogram, 1)
+    return found
+
+
+def _beyond(histogram: Sequence[int], most: int) -> int:
+    """Counts the replicas above `most` per partition. histogram[n] is the number of partitions with n replicas."""
+    return sum((n - most) * count for n, count in enumerate(histogram) if n > most)

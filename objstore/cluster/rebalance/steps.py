@@ -1,0 +1,163 @@
+"""The automatic steps of a change, each of which moves at most one replica of a partition.
+
+The coordinator's agent calls this module after every round, and local_steps.py calls it if all nodes are on one
+machine. The next step starts only when every member has the current rings and has since reported convergence
+(cluster/health/convergence.py). A replica therefore never starts to move while another replica of its partition is
+moving, however long that takes. A member that does not report blocks the step and is named in the status. `objstore
+ring continue` then continues manually.
+
+Servers in the rings that belong to no member, such as Swift's, cannot block a step forever. While they report different
+rings (foreign_nodes.py), the step waits. After that, the usual operating rule for such clusters applies in addition to
+the members' reports: the step waits for min_part_hours, and at least an hour.
+
+Only a requested change has automatic steps. A manual change to the rings or builders ends them.
+
+The old replicas of a step stay in their quorums until the same evidence is present (ring/moves.py). The next step
+releases them. If there is no next step, or steps are paused, a ring that changes nothing else releases them.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from collections.abc import Set as AbstractSet
+
+from objstore.cluster.rebalance.coordinator import Holder, VersionConflict
+from objstore.cluster.rebalance.device_changes import ChangeRefused
+from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
+from objstore.cluster.state.node_state import ClusterFacts
+from objstore.cluster.state.ring_manifest import Manifest
+from objstore.runtime.clock import Clock
+from objstore.runtime.net.listen import Address, shown
+
+NAMED_MAX = 5
+RELEASING = "the old replicas leave the quorum"
+"""The beginning of the status text when only the release of old replicas remains, and no step follows automatically."""
+SILENT_S = 30.0
+"""A node that has not responded for this long, which is several rounds, is reported as unavailable."""
+_log = logging.getLogger("objstore.steps")
+
+
+class Steps:
+    """The scheduler of automatic steps. Every method can raise OSError or DomainError for errors in the local files.
+
+    In the methods, `known` has the addresses of the storage servers whose nodes report their state in `facts`.
+    """
+
+    def __init__(self, holder: Holder, clock: Clock, foreign: ForeignNodes) -> None:
+        self._coordinator = holder
+        self._clock = clock
+        self._foreign = foreign
+        self._refused: tuple[int, str] = (0, "")
+        self._due: tuple[int, float] = (-1, 0.0)
+
+    def text(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
+        """Describes what the next step is waiting for, or returns "" if there is no next step."""
+        manifest = self._coordinator.following()
+        if self._is_step_due(manifest):
+            return self._waiting_text("the next step follows", manifest, facts, known)
+        texts = []
+        if manifest.has_more and manifest.is_paused:
+            texts.append("paused; to continue, run: objstore ring resume DIR")
+        elif manifest.has_more:
+            texts.append(f"stopped: {self._refused[1]}; to continue by hand, run: objstore ring continue DIR")
+        if manifest.is_moving:
+            texts.append(self._waiting_text(RELEASING, manifest, facts, known))
+        return "; ".join(texts)
+
+    def _waiting_text(self, subject: str, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
+        behind = [f"{shown(each)} (has other rings)" for each in self._foreign.behind(known, manifest.version)]
+        waiting = [*_waiting_for(facts, manifest.version), *behind]
+        if waiting:
+            return f"{subject} when replication has finished; waiting for: {_named(waiting)}{_cause(facts)}"
+        wait_s = self._wait_s(known, manifest.version)
+        if wait_s > 0:
+            foreign = _named(list(map(shown, self._foreign.among(known, manifest.version))))
+            return (
+                f"{subject} in {-(-wait_s // 60):.0f} min, when min_part_hours (at least an hour) have passed, "
+                f"because progress is unknown at {foreign} (not a member)"
+            )
+        return f"{subject} now"
+
+    def foreseen(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
+        """Returns the same as text(), for a caller that does not apply steps. It first checks whether a step that is
+        due would be refused."""
+        manifest = self._coordinator.following()
+        if self._is_step_due(manifest) and self._has_converged(manifest, facts, known):
+            try:
+                self._coordinator.foresee(manifest.version)
+            except ChangeRefused as error:
+                self._refused = manifest.version, str(error)
+        return self.text(facts, known)
+
+    def go_on(self, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
+        """Applies the next step if it is due, and returns whether the rings changed. `facts` is from the round that
+        just ended."""
+        manifest = self._coordinator.following()
+        is_due = self._is_step_due(manifest)
+        if not (is_due or manifest.is_moving) or not self._has_converged(manifest, facts, known):
+            return False
+        try:
+            if is_due and self._step(manifest):
+                return True
+            if not manifest.is_moving or not self._coordinator.end_moves(manifest.version):
+                return False
+        except VersionConflict:  # The rings have just changed. The next round checks again.
+            return False
+        if self._refused[0] == manifest.version:
+            self._refused = manifest.version + 1, self._refused[1]  # The same step would be refused again.
+        _log.info("every moved replica is in sync: the old replicas leave their quorums")
+        return True
+
+    def _step(self, manifest: Manifest) -> bool:
+        """Applies the next step and returns whether the rings changed. Raises VersionConflict."""
+        try:
+            moves = self._coordinator.go_on(manifest.version)
+        except ChangeRefused as error:
+            self._refused = manifest.version, str(error)
+            _log.warning("the next step of the change was refused: %s", error)
+            return False
+        _log.info("replication has finished; applied the next step moves=%d", moves)
+        return moves > 0
+
+    def _is_step_due(self, manifest: Manifest) -> bool:
+        """Returns whether a further step follows once the last one is complete."""
+        return manifest.has_more and not manifest.is_paused and self._refused[0] != manifest.version
+
+    def _has_converged(self, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
+        version = manifest.version
+        if facts.version != version:
+            return False
+        return not any(_waiting_for(facts, version)) and self._wait_s(known, version) <= 0
+
+    def _wait_s(self, known: AbstractSet[Address], version: int) -> float:
+        """Returns the seconds still to wait for foreign nodes, which report no convergence, or 0 if there are none."""
+        if not self._foreign.among(known, version):
+            return 0.0
+        now_s = self._clock.now().seconds
+        if self._foreign.behind(known, version):
+            # The server's data starts to move only when it receives the rings.
+            self._due = version, now_s + self._coordinator.unproven_wait_s(is_from_now=True)
+        elif self._due[0] != version:
+            self._due = version, now_s + self._coordinator.unproven_wait_s()
+        return self._due[1] - now_s
+
+
+def _waiting_for(facts: ClusterFacts, version: int) -> Iterator[str]:
+    """Yields the names of the nodes that have not reported convergence at this version."""
+    for node in facts.nodes:
+        if node.rings.version != version or node.settled != version or node.problem:
+            yield node.name
+
+
+def _cause(facts: ClusterFacts) -> str:
+    """Names the nodes and drives that are down. Any one of them keeps the replicators of all its peers from
+    finishing."""
+    down = [node.name for node in facts.nodes if node.age_s is None or node.age_s > SILENT_S]
+    down += [f"{node.name}/{drive}" for node in facts.nodes if node.name not in down for drive in node.unavailable]
+    return f"; unavailable: {_named(down)} (bring it back, or remove it with --lost)" if down else ""
+
+
+def _named(names: list[str]) -> str:
+    more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
+    return f"{', '.join(names[:NAMED_MAX])}{more}"

@@ -1,0 +1,133 @@
+"""Estimates of the data size and free space on this machine's drives, for planning a change.
+
+Names are spread evenly over partitions, so a few partitions of a drive are representative. The sizes of their files are
+added up, and the other partitions are only counted. The functions only read, and skip a drive that cannot be read.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import chain
+from pathlib import Path
+
+from objstore.cluster.directory import STORAGE_KINDS
+from objstore.cluster.local.servers import ServerFile
+from objstore.cluster.rebalance.plan import Place, Usage
+from objstore.ring.model import Ring
+from objstore.runtime.concurrency.timed_calls import of_drives
+
+PARTITIONS_SAMPLED = 8
+"""Number of partitions sampled for each drive and ring."""
+DRIVE_S = 10.0
+"""How long a plan waits for the sizes of a drive."""
+ENTRIES_MAX = 20_000
+"""Maximum number of files and directories visited for each drive and ring. That takes about a second if the inodes are
+not cached."""
+_BLOCK_BYTES = 512
+
+
+def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Iterable[Path] = ()) -> Usage:
+    """Measures the local drives. A drive that does not respond within DRIVE_S is left out.
+
+    servers: The storage servers of this machine.
+    rings: The rings by name: account, container, object, object-1 and so on.
+    new_drives: The directories of drives that are to be added.
+    """
+    used, assigned = Counter[str](), Counter[str]()
+    paths: dict[Place, Path] = {}
+    held: dict[Path, list[tuple[str, int]]] = {}
+    for server in servers:
+        kind = server.role.removesuffix("-server")
+        for name, ring in rings.items():
+            if name.partition("-")[0] != kind:
+                continue
+            for device, count in _held_here(ring, server):
+                path = server.devices / device
+                paths[(*server.address, device)] = path
+                held.setdefault(path, []).append((name, count))
+        paths |= {(*server.address, path.name): path for path in new_drives if path.parent == server.devices}
+    found = of_drives({str(path): partial(_sizes, path, held.get(path, [])) for path in paths.values()}, DRIVE_S)
+    for name, size, count in chain.from_iterable(found.values()):
+        used[name] += size
+        assigned[name] += count
+    paths = {place: path for place, path in paths.items() if str(path) in found}
+    sizes = {name: used[name] // assigned[name] for name in assigned if assigned[name]}
+    return Usage(sizes, _free_bytes(paths))
+
+
+def ring_directory(ring: str) -> str:
+    """Returns the name of the directory that holds a ring's partitions: account → accounts, object-1 → objects-1."""
+    kind, dash, index = ring.partition("-")
+    assert kind in STORAGE_KINDS
+    return f"{kind}s{dash}{index}"
+
+
+def _sizes(drive: Path, held: Sequence[tuple[str, int]]) -> list[tuple[str, int, int]]:
+    """Returns (ring, bytes, partition replicas) for each (ring, partition replicas) in `held` whose directory can be
+    read."""
+    sizes = [(name, _bytes_of(drive / ring_directory(name)), count) for name, count in held]
+    return [(name, size, count) for name, size, count in sizes if size is not None]
+
+
+def _held_here(ring: Ring, server: ServerFile) -> Iterator[tuple[str, int]]:
+    """Yields (device, number of partition replicas) for each of a server's devices."""
+    counts: Counter[int] = Counter()
+    for row in ring.rows:
+        counts.update(row)
+    for device in ring.devices:
+        if device is not None and (device.ip, device.port) == server.address and counts[device.id]:
+            yield device.device, counts[device.id]
+
+
+def _bytes_of(top: Path) -> int | None:
+    """Estimates the size of all partitions under a directory from a sample. Returns None if it cannot be read."""
+    try:
+        names = sorted((name for name in os.listdir(top) if name.isdecimal()), key=int)
+        if not names:
+            return 0
+        step = max(1, len(names) // PARTITIONS_SAMPLED)
+        budget = [ENTRIES_MAX]
+        sizes = [_tree_bytes(str(top / name), budget) for name in names[::step]]
+    except FileNotFoundError:
+        return 0 if top.parent.is_dir() else None
+    except OSError:
+        return None
+    whole = [size for size in sizes if size is not None]
+    return sum(whole) * len(names) // len(whole) if whole else None
+
+
+def _tree_bytes(directory: str, budget: list[int]) -> int | None:
+    """Returns the size of a directory tree, or None if the budget of entries runs out."""
+    total = 0
+    with os.scandir(directory) as entries:
+        for entry in entries:
+            budget[0] -= 1
+            if budget[0] < 0:
+                return None
+            try:
+                if entry.is_dir(follow_symlinks=False):
+                    below = _tree_bytes(entry.path, budget)
+                    if below is None:
+                        return None
+                    total += below
+                else:
+                    total += entry.stat(follow_symlinks=False).st_blocks * _BLOCK_BYTES
+            except FileNotFoundError:
+                continue  # The entry was replaced or deleted in the meantime.
+    return total
+
+
+def _free_bytes(paths: Mapping[Place, Path]) -> dict[Place, int]:
+    """Returns the free bytes of each drive. Drives on the same file system divide its free space among them."""
+    free: dict[Path, tuple[int, int]] = {}
+    for path in set(paths.values()):
+        try:
+            status = os.statvfs(path)
+            free[path] = os.stat(path).st_dev, status.f_bavail * status.f_frsize
+        except OSError:
+            continue
+    sharing = Counter(device for device, _ in free.values())
+    return {place: free[path][1] // sharing[free[path][0]] for place, path in paths.items() if path in free}

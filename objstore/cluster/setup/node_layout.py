@@ -1,0 +1,130 @@
+"""The files in DIR/etc of a node in a multi-node cluster: its ini files, its identity and the shared secrets.
+
+    cluster.json             the members                                   (cluster/state/members.py)
+    cluster.key              the key that signs agents' requests, 0600     (cluster/trust/cluster_key.py)
+    agent.crt, agent.key     the node's certificate; the key is 0600       (cluster/trust/certificate.py)
+    tokens.json              digests of join tokens, on the coordinator    (cluster/trust/token_store.py)
+    rings.json, *.ring.gz    the rings                                     (cluster/state/ring_manifest.py)
+
+The functions write to a draft directory, which the caller renames to DIR/etc as its last step. The callers are
+first_node.py and, for every later node, cluster/agent/join.py.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from objstore.cluster.directory import STORAGE_KINDS
+from objstore.cluster.setup import ini_templates
+from objstore.cluster.setup.drives import Drives
+from objstore.cluster.setup.init import InitError, write_new
+from objstore.cluster.state.members import Member, Members
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE, Certificate
+from objstore.cluster.trust.cluster_key import KEY_FILE as CLUSTER_KEY_FILE
+from objstore.cluster.trust.cluster_key import TEXT_MAX, KeyFileError, parse
+from objstore.cluster.trust.token_store import FILE_NAME as TOKENS_FILE
+from objstore.config.inifile import read_ini
+from objstore.core.text_files import decoded
+from objstore.runtime.net.listen import is_free
+
+SECRET_FILES = (CLUSTER_KEY_FILE, KEY_FILE, TOKENS_FILE)
+TEMPAUTH = "filter:tempauth"
+_PORT_STEP = 10
+_PORT_LAST = 60000
+_SETTINGS_MAX = 10_000
+_SWIFT_CONF_MAX = 1 << 20
+SHARED_MAX = 4 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class Shared:
+    """The secrets that every node has.
+
+    swift_conf: The text of swift.conf, decoded as Latin-1.
+    tempauth: The settings of the proxies' tempauth filter, including users and token keys.
+    key: The cluster key, in the format that cluster_key.parse() reads.
+    """
+
+    swift_conf: str = field(repr=False)
+    tempauth: dict[str, str] = field(repr=False)
+    key: str = field(repr=False)
+
+    def to_json(self) -> bytes:
+        return json.dumps(asdict(self)).encode()
+
+
+@dataclass(frozen=True, slots=True)
+class Proxy:
+    """The address of a node's proxy, and the text of its `workers` setting."""
+
+    ip: str
+    port: int
+    workers: str
+
+
+def shared_of(fields: Fields) -> Shared:
+    """Parses the output of SharedSecrets.to_json(). Raises BadFields."""
+    tempauth = fields.object("tempauth")
+    if not all(name.isprintable() and "[" not in name for name in tempauth.names(_SETTINGS_MAX)):
+        raise BadFields("tempauth: expected names of settings")
+    try:
+        key = parse(fields.long_text("key", TEXT_MAX), "key").text()
+    except KeyFileError as error:
+        raise BadFields(str(error)) from None
+    return Shared(
+        fields.long_text("swift_conf", _SWIFT_CONF_MAX),
+        {name: tempauth.long_text(name, 1 << 16) for name in tempauth.names(_SETTINGS_MAX)},
+        key,
+    )
+
+
+def shared_in(etc: Path, proxy_conf: Path) -> Shared:
+    """Reads the secrets that a node passes on to a joining node. Raises OSError or ConfigError."""
+    tempauth = {}
+    if proxy_conf.exists():
+        tempauth = {key: entry.value for key, entry in read_ini(proxy_conf).entries(TEMPAUTH).items() if key != "use"}
+    return Shared(
+        (etc / "swift.conf").read_text(encoding="latin-1"),
+        tempauth,
+        decoded((etc / CLUSTER_KEY_FILE).read_bytes()).strip(),
+    )
+
+
+def free_ports(ip: str, base_port: int, count: int = len(STORAGE_KINDS)) -> int:
+    """Returns the first of `count` consecutive ports that are free on an address. Raises InitError."""
+    for port in range(base_port, _PORT_LAST, _PORT_STEP):
+        if all(is_free((ip, port + offset)) for offset in range(count)):
+            return port
+    raise InitError(
+        f"no free ports on {ip}, starting at {base_port}; check that it is an address of this machine with: ip addr"
+    )
+
+
+def write_identity(draft: Path, identity: Certificate) -> None:
+    write_new(draft / CERTIFICATE_FILE, identity.certificate.decode(), 0o644)
+    write_new(draft / KEY_FILE, identity.key.decode(), 0o600)
+
+
+def write_shared(draft: Path, shared: Shared) -> None:
+    """Writes swift.conf and the cluster key."""
+    write_new(draft / "swift.conf", shared.swift_conf, 0o600, encoding="latin-1")
+    write_new(draft / CLUSTER_KEY_FILE, shared.key + "\n", 0o600)
+
+
+def write_node(draft: Path, node: Member, members: Members, drives: Drives) -> None:
+    """Writes the ini files of a node's storage servers."""
+    (draft / node.name).mkdir()
+    rsync = f"rsync://{{replication_ip}}:{members.rsync_port}"
+    for kind in STORAGE_KINDS:
+        text = ini_templates.server_conf(
+            kind, node.name, node.ip, node.ports[kind], rsync, str(drives.root), mount_check=drives.is_mounted
+        )
+        write_new(draft / node.name / f"{kind}-server.conf", text, 0o644)
+
+
+def write_proxy(draft: Path, proxy: Proxy, shared: Shared) -> None:
+    text = ini_templates.proxy_conf(proxy.ip, proxy.port, proxy.workers, shared.tempauth)
+    write_new(draft / "proxy-server.conf", text, 0o600)

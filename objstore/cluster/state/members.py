@@ -1,0 +1,270 @@
+"""The members file, DIR/etc/cluster.json, which lists a cluster's nodes and names the ring coordinator ("holder").
+
+Every node has the same file. Only the coordinator changes it, and its agent distributes it
+(cluster/agent/distribution.py). A node finds its own entry by its certificate. Drives are recorded only in the rings.
+
+    {"cluster": 32 hex, "term": 1, "version": 4, "holder": node id, "rsync_port": 6203, "weights_by_size": true,
+     "nodes": [
+        {"id": 16 hex, "name": "n1", "zone": "z1", "zone_number": 1, "ip": "10.0.0.1", "agent_port": 6199,
+         "fingerprint": SHA-256 of the certificate, "ports": {"object": 6200, "container": 6201, "account": 6202}}]}
+
+Members files are ordered by (term, version). Each term has one coordinator. A takeover increments the term, so that a
+former coordinator learns that it was replaced when it returns. Two files of the same term with different coordinators
+indicate a split brain and are refused.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import re
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from objstore.cluster.directory import MEMBERS_FILE, STORAGE_KINDS
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.core.errors import DomainError
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import Address, shown
+
+FILE_NAME = MEMBERS_FILE
+NODES_MAX = 1000
+BYTES_MAX = 1 << 20
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,31}\Z")
+_ZONE_NUMBER_MAX = (1 << 31) - 1
+
+Stamp = tuple[int, int]
+"""The (term, version) of a members file. A newer file compares greater."""
+
+
+class MembersError(DomainError):
+    """A members file cannot be used, or a change to it is invalid. The message is one line for the user."""
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A node of the cluster.
+
+    zone: The zone name that the operator gave.
+    zone_number: The number of that zone in the rings.
+    ports: The ports of the node's storage servers, by kind.
+    """
+
+    id: str
+    name: str
+    zone: str
+    zone_number: int
+    ip: str
+    agent_port: int
+    fingerprint: str
+    ports: dict[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Members:
+    """The content of a members file.
+
+    rsync_port: The port on which every node's rsync daemon listens, at the node's own address.
+    weights_by_size: If true, new drives get a weight of 1 per gigabyte. In older clusters all drives weigh the same.
+    """
+
+    cluster: str
+    term: int
+    version: int
+    holder: str
+    rsync_port: int
+    nodes: tuple[Member, ...]
+    weights_by_size: bool = False
+
+    @property
+    def stamp(self) -> Stamp:
+        return self.term, self.version
+
+    @property
+    def holding(self) -> Member:
+        """The ring coordinator."""
+        found = self.by_id(self.holder)
+        assert found is not None, "parse() and the changes below keep the holder among the nodes"
+        return found
+
+    def by_id(self, node_id: str) -> Member | None:
+        return next((node for node in self.nodes if node.id == node_id), None)
+
+    def by_fingerprint(self, fingerprint: str) -> Member | None:
+        return next((node for node in self.nodes if node.fingerprint == fingerprint), None)
+
+    def named(self, name: str) -> Member:
+        """Returns the node with this name or address. Raises MembersError."""
+        for node in self.nodes:
+            if name in (node.name, node.ip):
+                return node
+        raise MembersError(f"no node {name!r}; the nodes are: {', '.join(node.name for node in self.nodes)}")
+
+    def addresses(self) -> frozenset[str]:
+        return frozenset(node.ip for node in self.nodes)
+
+    def server_addresses(self) -> frozenset[Address]:
+        """Returns the addresses of all members' storage servers, as they appear in the rings."""
+        return frozenset((node.ip, node.ports[kind]) for node in self.nodes for kind in STORAGE_KINDS)
+
+    # Changes. Each returns a copy with the next version.
+
+    def joined_by(self, node: Member) -> Members:
+        """Adds a node, or replaces the entry that has its id. Raises MembersError."""
+        others = [each for each in self.nodes if each.id != node.id]
+        for other in others:
+            if other.name == node.name:
+                raise MembersError(f"a node named {node.name} already exists")
+            if (other.ip, other.agent_port) == (node.ip, node.agent_port):
+                raise MembersError(
+                    f"{shown((node.ip, node.agent_port))} is the address of node {other.name}; if that node is "
+                    f"permanently lost, run: objstore node remove DIR {other.name}"
+                )
+            if other.ip == node.ip and set(other.ports.values()) & set(node.ports.values()):
+                raise MembersError(f"node {other.name} has the same address and storage ports ({node.ip})")
+        if len(others) >= NODES_MAX:
+            raise MembersError(f"a cluster has at most {NODES_MAX} nodes")
+        position = next((i for i, each in enumerate(self.nodes) if each.id == node.id), len(others))
+        return replace(self, version=self.version + 1, nodes=(*others[:position], node, *others[position:]))
+
+    def left_by(self, node_id: str) -> Members:
+        """Removes a node. Raises MembersError if it is the coordinator."""
+        if node_id == self.holder:
+            raise MembersError(
+                f"{self.holding.name} is the ring coordinator; first run this on another node: objstore node holder DIR"
+            )
+        return replace(self, version=self.version + 1, nodes=tuple(node for node in self.nodes if node.id != node_id))
+
+    def held_by(self, node_id: str) -> Members:
+        """Makes a node the coordinator of the next term. Raises MembersError."""
+        if self.by_id(node_id) is None:
+            raise MembersError(f"no node with id {node_id}")
+        return replace(self, term=self.term + 1, version=self.version + 1, holder=node_id)
+
+    # Encoding
+
+    def to_json(self) -> bytes:
+        return json.dumps(asdict(self), indent=1).encode() + b"\n"
+
+
+def free_name(members: Members) -> str:
+    """Returns the name that follows the highest one in use in the sequence n1, n2, …"""
+    numbers = [int(node.name[1:]) for node in members.nodes if re.fullmatch(r"n[0-9]{1,9}", node.name)]
+    return f"n{max(numbers, default=0) + 1}"
+
+
+def zone_number(zone: str, nodes: Iterable[Member]) -> int:
+    """Returns the number of a zone. A new zone named like z7 gets 7 if that is free, and otherwise the lowest free
+    number."""
+    known = {node.zone: node.zone_number for node in nodes}
+    if zone in known:
+        return known[zone]
+    taken = set(known.values())
+    matched = re.fullmatch(r"z([1-9][0-9]{0,8})", zone)
+    if matched is not None and int(matched[1]) not in taken:
+        return int(matched[1])
+    return next(number for number in range(1, len(taken) + 2) if number not in taken)
+
+
+def checked_zone(zone: str) -> str:
+    """Raises MembersError."""
+    if not _NAME.match(zone):
+        raise MembersError(f"zone {zone!r}: expected 1 to 32 letters, digits and any of ._-, as in z1")
+    return zone
+
+
+def checked_name(name: str) -> str:
+    """Returns a valid node name unchanged. Raises MembersError."""
+    if not _NAME.match(name):
+        raise MembersError(f"name {name!r}: expected 1 to 32 letters, digits and any of ._-, as in n1")
+    return name
+
+
+def parse(data: bytes, what: str = "members") -> Members:
+    """Parses the output of to_json(). Raises MembersError if the data is too long, malformed or inconsistent."""
+    if len(data) > BYTES_MAX:
+        raise MembersError(f"{what}: expected at most {BYTES_MAX} bytes, got {len(data)}")
+    try:
+        return _members(Fields.parse(data, what))
+    except BadFields as error:
+        raise MembersError(str(error)) from None
+
+
+def read(etc: Path) -> Members | None:
+    """Reads a directory's members file, or returns None if it has none and so runs no agent. Raises MembersError."""
+    path = etc / FILE_NAME
+    try:
+        data = path.read_bytes()
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise MembersError(f"{path}: cannot be read ({error.strerror})") from None
+    return parse(data, str(path))
+
+
+def write(etc: Path, members: Members, fs: Fs) -> None:
+    """Writes the members file atomically and durably."""
+    fs.replace_file(str(etc / FILE_NAME), members.to_json())
+
+
+def member_of(fields: Fields) -> Member:
+    """Parses one node. Raises BadFields."""
+    name, zone = fields.text("name"), fields.text("zone")
+    for key, value in (("name", name), ("zone", zone)):
+        if not _NAME.match(value):
+            raise BadFields(f"node: {key}: expected 1 to 32 letters, digits and any of ._-")
+    return Member(
+        id=fields.hexadecimal("id", 8),
+        name=name,
+        zone=zone,
+        zone_number=fields.number("zone_number", 0, _ZONE_NUMBER_MAX),
+        ip=ip_of(fields),
+        agent_port=fields.number("agent_port", 1, 65535),
+        fingerprint=fields.hexadecimal("fingerprint", 32),
+        ports=ports_of(fields),
+    )
+
+
+def ip_of(fields: Fields) -> str:
+    """Parses an IP address. Host names are refused, because the value goes into rings and allowlists. Raises
+    BadFields."""
+    try:
+        address = ipaddress.ip_address(fields.text("ip", 64))
+    except ValueError:
+        raise BadFields("ip: expected an IPv4 or IPv6 address") from None
+    if address.is_unspecified or address.is_multicast:
+        raise BadFields("ip: expected a unicast address")
+    return str(address)
+
+
+def ports_of(fields: Fields) -> dict[str, int]:
+    """Parses one distinct port for each kind of storage server. Raises BadFields."""
+    ports = fields.object("ports")
+    found = {kind: ports.number(kind, 1, 65535) for kind in STORAGE_KINDS}
+    if len(set(found.values())) != len(found):
+        raise BadFields("ports: expected a different port for each server")
+    return found
+
+
+def _members(fields: Fields) -> Members:
+    members = Members(
+        cluster=fields.hexadecimal("cluster", 16),
+        term=fields.number("term", 1),
+        version=fields.number("version", 1),
+        holder=fields.hexadecimal("holder", 8),
+        rsync_port=fields.number("rsync_port", 1, 65535),
+        nodes=tuple(member_of(each) for each in fields.objects("nodes", NODES_MAX)),
+        weights_by_size="weights_by_size" in fields and fields.truth("weights_by_size"),
+    )
+    for what, values in (
+        ("id", [node.id for node in members.nodes]),
+        ("name", [node.name for node in members.nodes]),
+        ("fingerprint", [node.fingerprint for node in members.nodes]),
+        ("address", [(node.ip, node.agent_port) for node in members.nodes]),
+    ):
+        if len(set(values)) != len(values):
+            raise BadFields(f"nodes: two have the same {what}")
+    if members.by_id(members.holder) is None:
+        raise BadFields("holder: expected the id of one of the nodes")
+    return members

@@ -1,0 +1,239 @@
+"""The messages of a distribution round, and the coordinator's resulting view of all nodes. This module does no I/O.
+
+Every few seconds the coordinator sends its view to each node, so that any node can report on the whole cluster. The
+node responds with the state of its members file and rings. Times are sent as ages in seconds, because the nodes' clocks
+may differ.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from objstore.cluster.state.members import NODES_MAX, Stamp
+from objstore.cluster.state.ring_install import RingState, state_of
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.trust.cluster_key import OLDEST, KeyStamp
+
+_DRIVE_NAME_MAX = 255
+
+
+@dataclass(frozen=True, slots=True)
+class NodeState:
+    """The state that a node reports about itself.
+
+    holder: The id of the node that it considers the coordinator of its term.
+    settled: The ring version at which it has converged (cluster/health/convergence.py).
+    key: The version of its cluster key.
+    voteless: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
+    unavailable: The names of its drives that cannot be used.
+    """
+
+    members: Stamp
+    holder: str
+    rings: RingState
+    settled: int = 0
+    key: KeyStamp = OLDEST
+    voteless: int = 0
+    unavailable: tuple[str, ...] = ()
+
+    def to_json(self) -> dict[str, Any]:
+        """Returns the state as JSON values."""
+        return {
+            "members": list(self.members),
+            "holder": self.holder,
+            "rings": self.rings.to_json(),
+            "settled": self.settled,
+            "key": list(self.key),
+            "voteless": self.voteless,
+            "unavailable": list(self.unavailable),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class NodeFact:
+    """A node as the coordinator sees it.
+
+    age_s: The time since its last response, or None if it has never responded.
+    problem: Why the node is not up to date, or "" if it is.
+    settled, voteless, unavailable: The values from its last NodeState.
+    """
+
+    name: str
+    ip: str
+    age_s: float | None
+    rings: RingState
+    problem: str = ""
+    settled: int = 0
+    voteless: int = 0
+    unavailable: tuple[str, ...] = ()
+
+    def to_json(self) -> dict[str, Any]:
+        """Returns the node as JSON values."""
+        return {
+            "name": self.name,
+            "ip": self.ip,
+            "age_ms": None if self.age_s is None else int(self.age_s * 1000),
+            "rings": self.rings.to_json(),
+            "problem": self.problem,
+            "settled": self.settled,
+            "voteless": self.voteless,
+            "unavailable": list(self.unavailable),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterFacts:
+    """The coordinator's view of the cluster.
+
+    holder: The coordinator's name.
+    version, digests: The version and digests of the rings that every node should have.
+    foreign: Messages about rings on the coordinator that its builders did not produce.
+    age_s: The time since the coordinator sent this view.
+    steps: What the next step of a change is waiting for, or "" if there is no next step.
+    """
+
+    holder: str
+    version: int
+    digests: dict[str, str]
+    nodes: tuple[NodeFact, ...]
+    foreign: tuple[str, ...] = ()
+    age_s: float = 0.0
+    steps: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Returns the view as JSON values."""
+        return {
+            "holder": self.holder,
+            "rings": RingState(self.version, self.digests).to_json(),
+            "nodes": [node.to_json() for node in self.nodes],
+            "notes": [{"text": text} for text in self.foreign],
+            "age_ms": int(self.age_s * 1000),
+            "steps": self.steps,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Push:
+    """The files to push to a node. `problem` describes files on the node that must not be replaced."""
+
+    members: bool
+    rings: bool
+    problem: str = ""
+
+
+def lacking(name: str, own: Stamp, rings: RingState, theirs: NodeState, *, is_forced: bool = False) -> Push:
+    """Decides what to push to a node, given the coordinator's members version (`own`) and `rings`.
+
+    A ring that was copied to the node by hand is kept, unless `is_forced` is true.
+    """
+    different = sorted(ring for ring, digest in rings.digests.items() if theirs.rings.digests.get(ring) != digest)
+    foreign = [ring for ring in different if ring in theirs.rings.foreign]
+    has_older_members = theirs.members < own
+    if theirs.rings.version > rings.version:
+        problem = (
+            f"{name} has rings of version {theirs.rings.version}, newer than the coordinator's {rings.version}, "
+            "possibly from another coordinator; to keep this coordinator's rings, run there: objstore node holder "
+            "DIR --lost"
+        )
+        return Push(has_older_members, False, problem)
+    if foreign and not is_forced:
+        problem = (
+            f"{name}: {', '.join(foreign)} was copied there by hand and is kept; to replace it, run: objstore ring "
+            "push DIR"
+        )
+        return Push(has_older_members, False, problem)
+    return Push(has_older_members, bool(different) or theirs.rings.version < rings.version)
+
+
+def node_state_of(fields: Fields) -> NodeState:
+    """Raises BadFields."""
+    match fields.plain().get("members"):
+        case [int() as term, int() as version]:
+            rings = state_of(fields.object("rings"))
+            holder, settled, voteless = (
+                fields.text("holder", 16),
+                _optional_number(fields, "settled"),
+                _optional_number(fields, "voteless"),
+            )
+            return NodeState(
+                (term, version), holder, rings, settled, _key_stamp(fields), voteless, _unavailable(fields)
+            )
+    raise BadFields("state: members: expected a term and a version")
+
+
+def cluster_facts_of(fields: Fields) -> ClusterFacts:
+    """Raises BadFields."""
+    rings = state_of(fields.object("rings"))
+    return ClusterFacts(
+        holder=fields.text("holder", 64),
+        version=rings.version,
+        digests=dict(rings.digests),
+        nodes=tuple(_node_fact(each) for each in fields.objects("nodes", NODES_MAX)),
+        foreign=tuple(each.text("text", 4096) for each in fields.objects("notes", NODES_MAX)),
+        age_s=fields.number("age_ms") / 1000,
+        steps=fields.text("steps", 4096) if "steps" in fields else "",
+    )
+
+
+def parsed_facts(body: bytes) -> ClusterFacts:
+    """Raises BadFields."""
+    return cluster_facts_of(Fields.parse(body, "facts"))
+
+
+def facts_body(facts: ClusterFacts) -> bytes:
+    return json.dumps(facts.to_json()).encode()
+
+
+def aged(facts: ClusterFacts, seconds: float) -> ClusterFacts:
+    """Returns the same view with all ages increased by `seconds`."""
+    nodes = (node if node.age_s is None else replace(node, age_s=node.age_s + seconds) for node in facts.nodes)
+    return replace(facts, nodes=tuple(nodes), age_s=facts.age_s + seconds)
+
+
+def differing(facts: ClusterFacts) -> Iterable[tuple[str, str]]:
+    """Yields (node, ring) for every ring that differs from the coordinator's."""
+    return (
+        (node.name, ring)
+        for node in facts.nodes
+        if node.age_s is not None
+        for ring, digest in facts.digests.items()
+        if node.rings.digests.get(ring) != digest
+    )
+
+
+def _node_fact(fields: Fields) -> NodeFact:
+    is_known = fields.plain().get("age_ms") is not None
+    return NodeFact(
+        fields.text("name", 64),
+        fields.text("ip", 64),
+        fields.number("age_ms") / 1000 if is_known else None,
+        state_of(fields.object("rings")),
+        fields.text("problem", 4096),
+        _optional_number(fields, "settled"),
+        _optional_number(fields, "voteless"),
+        _unavailable(fields),
+    )
+
+
+def _unavailable(fields: Fields) -> tuple[str, ...]:
+    """Parses the unavailable drives. A node of an older release reports none."""
+    names = fields.plain().get("unavailable", [])
+    if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
+        raise BadFields("unavailable: expected a list of drive names")
+    return tuple(name[:_DRIVE_NAME_MAX] for name in names)
+
+
+def _key_stamp(fields: Fields) -> KeyStamp:
+    """Parses the key version. A node of an older release reports none, and has the original key."""
+    match fields.plain().get("key", list(OLDEST)):
+        case [int() as generation, int() as phase] if generation >= 0 and phase >= 0:
+            return generation, phase
+    raise BadFields("state: key: expected a generation and a phase")
+
+
+def _optional_number(fields: Fields, name: str) -> int:
+    """Parses a number that older releases do not report, and returns 0 if it is absent."""
+    return fields.number(name) if name in fields else 0

@@ -1,0 +1,290 @@
+"""Collection of a cluster's state from its nodes' recon caches, drives and rings, for `objstore status`.
+
+Each node and each drive is inspected in its own thread, and a drive that is out of service is not accessed at all.
+Anything that cannot be determined before the deadline is reported as unknown.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.backfill import Voteless
+from objstore.cluster.health.drive_state import disk_fact
+from objstore.cluster.health.rules import (
+    CopiesFact,
+    DaemonFact,
+    DiskFact,
+    Facts,
+    OtherNodes,
+    ProcessFact,
+    ReplicationFact,
+    copies_missing,
+)
+from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
+from objstore.cluster.local.servers import ServerFile, glance, recon_directories
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.daemon import recon
+from objstore.http.client.peer_identity import NEXT_STEP
+from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.model import Ring
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.concurrency.timed_calls import of_drives, within
+from objstore.runtime.disk import failed_drives
+from objstore.runtime.net.listen import Address, shown
+
+DEADLINE_S = 1.5
+"""Deadline for all nodes together, so that status returns within two seconds."""
+PROBE_S = 0.8
+"""Deadline for the identity checks of all servers that are not running on this machine."""
+DRIVE_SHARE = 0.8
+"""The share of the deadline that a drive may take. The remainder gives its node's thread time to report it."""
+_KINDS = ("account", "container", "object")
+
+Rings = Mapping[Path, Mapping[str, Ring]]
+"""Rings by swift_dir, and then by name without the .ring.gz suffix."""
+
+
+@dataclass
+class _NodeInspection:
+    """The results of one node's thread, which are read after the thread has ended."""
+
+    disks: list[DiskFact] = field(default_factory=list)
+    replication: list[ReplicationFact] = field(default_factory=list)
+    digests: dict[str, str] = field(default_factory=dict)
+    unknown: list[str] = field(default_factory=list)
+
+
+def gather(
+    directory: ClusterDirectory,
+    processes: Iterable[Mapping[str, Any]],
+    daemons: Iterable[Mapping[str, Any]],
+    *,
+    deadline_s: float = DEADLINE_S,
+) -> Facts:
+    """Returns a snapshot of the cluster. Blocks for the longer of `deadline_s` and PROBE_S at most.
+
+    processes: The rows of the supervisor's response.
+    daemons: The entries of daemons.recon, with their "daemon" and "node".
+
+    A drive or file that cannot be read is reported in the snapshot instead of raising an error.
+    """
+    rows = list(processes)
+    alive = {row.get("pid") for row in rows}
+    process_facts = tuple(
+        ProcessFact(str(row.get("role")), str(row.get("node")), str(row.get("state"))) for row in rows
+    )
+    daemon_facts = tuple(daemon_fact(row, alive) for row in daemons)
+    try:
+        servers = [server for server in glance(directory) if server.node != "-"]
+    except ConfigError as error:
+        return Facts(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
+    rings = load_rings(servers)
+    inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
+    with ThreadPoolExecutor(1) as pool:
+        probes = pool.submit(_wrong_servers, process_facts, servers, rings)
+        found = within(inspections, deadline_s)
+    wrong = probes.result()
+    elsewhere = _remote_nodes(directory, set(inspections))
+    disks = tuple(disk for each in found.values() for disk in each.disks)
+    # The replicas of an unresponsive node are not counted as lost, because the machine may only be busy.
+    unresponsive = [node for node in inspections if node not in found]
+    lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
+    node_at = {server.address: server.node for server in servers}
+    return Facts(
+        process_facts,
+        daemon_facts,
+        disks,
+        tuple(fact for each in found.values() for fact in each.replication),
+        tuple(copies_left(next(iter(rings.values()), {}), lost)),
+        _digests_by_ring({**{node: each.digests for node, each in found.items()}, **elsewhere.digests}),
+        (
+            *((node, text) for node, each in found.items() for text in each.unknown),
+            *elsewhere.unknown,
+            *((node, f"{node}: its drives did not respond within {deadline_s:g} s") for node in unresponsive),
+        ),
+        lost,
+        elsewhere.voteless,
+        tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
+    )
+
+
+def _inspections(
+    directory: ClusterDirectory, servers: Iterable[ServerFile], rings: Rings, drive_deadline_s: float
+) -> dict[str, Callable[[], _NodeInspection]]:
+    """Returns a function for each local node that inspects its drives."""
+    by_node: dict[str, list[ServerFile]] = {}
+    for server in servers:
+        by_node.setdefault(server.node, []).append(server)
+    caches = recon_directories(directory)
+    return {
+        node: partial(_inspect_node, files, caches.get(node, directory.cache(node)), rings, drive_deadline_s)
+        for node, files in by_node.items()
+    }
+
+
+def _wrong_servers(processes: Iterable[ProcessFact], servers: Sequence[ServerFile], rings: Rings) -> dict[Address, str]:
+    """Returns a message for each address in the rings that another server has taken. Running local servers are not
+    probed."""
+    ready = {(process.role, process.node) for process in processes if process.state == "ready"}
+    devices = [device for by_name in rings.values() for ring in by_name.values() for device in ring.devices if device]
+    addresses = {(device.ip, device.port) for device in devices}
+    addresses -= {server.address for server in servers if (server.role, server.node) in ready}
+    if not addresses:
+        return {}
+    # Imported here, because it loads the agents' TLS channel, which a healthy single machine does not need.
+    from objstore.cluster.status.wrong_servers import wrong_servers
+
+    try:
+        identity = identity_of(load_cluster(servers[0].swift_dir))
+    except ConfigError:
+        return {}
+    found = wrong_servers(identity, addresses, PROBE_S)
+    return {address: f"{shown(address)}: {reason}; {NEXT_STEP}" for address, reason in found.items()}
+
+
+def _remote_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
+    """Returns the known state of the nodes on other machines, which is empty in a single-machine cluster."""
+    if not directory.members_file.exists():
+        return OtherNodes()
+    # Imported here, because loading the agent's code would take half of status's run time on a single machine.
+    from objstore.cluster.status.remote_nodes import of_other_nodes
+
+    return of_other_nodes(directory, local)
+
+
+def daemon_fact(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonFact:
+    """Parses an entry of daemons.recon, which may lack fields if another release wrote it. `alive` has the running
+    pids."""
+    counts = row.get("counts")
+    counts = counts if isinstance(counts, dict) else {}
+    return DaemonFact(
+        str(row.get("node")),
+        str(row.get("daemon")),
+        str(row.get("state")),
+        _number(row.get("started")),
+        _number(row.get("elapsed")),
+        _number(row.get("interval")) or 0.0,
+        bool(row.get("is_complete", True)),
+        int(_number(row.get("failures")) or 0),
+        row.get("pid") in set(alive),
+        int(max(0.0, (_number(counts.get("handoffs")) or 0) - (_number(counts.get("partitions_removed")) or 0))),
+    )
+
+
+def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_deadline_s: float) -> _NodeInspection:
+    found = _NodeInspection()
+    node = files[0].node
+    for kind in _KINDS:
+        try:
+            last = _number(recon.read(recon.recon_file(cache, kind)).get("replication_last"))
+        except OSError as error:
+            found.unknown.append(f"{node}: {recon.recon_file(cache, kind)} cannot be read ({error.strerror})")
+            continue
+        if last is not None:
+            found.replication.append(ReplicationFact(node, kind, last))
+    for swift_dir in sorted({server.swift_dir for server in files}):
+        found.digests |= {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
+    guards = inspecting_guards(files)
+    failed, weights = failed_drives.read(cache), _weights(files, rings)
+
+    def look(path: Path, mount_check: bool) -> DiskFact:
+        fact = disk_fact(node, path, mount_check)
+        if not fact.problem and (problem := drive_problem(guards, path.name)):
+            return DiskFact(node, path.name, f"refused: {problem}")
+        return replace(fact, voteless=Voteless(cache, SystemClock()).by_drive(files, rings, path.name)[path.name])
+
+    for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
+        calls = {str(root / name): partial(look, root / name, mount_check) for name in weights if name not in failed}
+        facts = of_drives(calls, drive_deadline_s)
+        for name, weight in sorted(weights.items()):
+            fact = facts.get(str(root / name))
+            if name in failed:
+                fact = DiskFact(
+                    node, name, f"out of service ({failed[name]}); it returns automatically when it works again"
+                )
+            if fact is None:
+                found.unknown.append(f"drive {node}/{name} did not respond within {drive_deadline_s:g} s")
+            else:
+                found.disks.append(replace(fact, is_drained=not weight))
+    return found
+
+
+def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
+    """Returns the devices that the rings place at these servers, each with its highest weight in any ring."""
+    found: dict[str, float] = {}
+    for server in files:
+        for name, ring in rings[server.swift_dir].items():
+            if name.partition("-")[0] == server.role.partition("-")[0]:
+                for device in ring.devices:
+                    if device is not None and (device.ip, device.port) == server.address:
+                        found[device.device] = max(device.weight, found.get(device.device, 0.0))
+    return found
+
+
+def _lost(
+    processes: Sequence[ProcessFact], servers: Sequence[ServerFile], disks: Iterable[DiskFact]
+) -> frozenset[tuple[Address, str]]:
+    """Returns the unavailable replicas, in the form of ClusterSnapshot.lost."""
+    ready = {(process.role, process.node) for process in processes if process.state == "ready"}
+    lost = {(server.address, "") for server in servers if (server.role, server.node) not in ready}
+    broken = {(disk.node, disk.device) for disk in disks if disk.problem}
+    return frozenset(lost) | {
+        (server.address, name) for server in servers for node, name in broken if node == server.node
+    }
+
+
+def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]) -> Iterator[CopiesFact]:
+    """Yields a count for each ring that has unavailable replicas.
+
+    `lost` has the form of ClusterSnapshot.lost, and may combine the values of several machines.
+    """
+    lost = frozenset(lost)
+    for name, ring in rings.items():
+        unavailable = {
+            device.id
+            for device in ring.devices
+            if device is not None and lost & {((device.ip, device.port), ""), ((device.ip, device.port), device.device)}
+        }
+        short = copies_missing(ring, unavailable)
+        if short:
+            yield CopiesFact(name, len(ring.rows), dict(short))
+
+
+def load_rings(servers: Iterable[ServerFile]) -> Rings:
+    """Loads the readable rings of each swift_dir. The comparison of digests reports the unreadable ones."""
+    found: dict[Path, dict[str, Ring]] = {}
+    for swift_dir in sorted({server.swift_dir for server in servers}):
+        found[swift_dir] = {}
+        for path in sorted(swift_dir.glob("*.ring.gz")):
+            try:
+                found[swift_dir][path.name.removesuffix(".ring.gz")] = load(path)
+            except RingFileError:
+                continue
+    return found
+
+
+def _digests_by_ring(by_node: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, str]]:
+    names = sorted({name for digests in by_node.values() for name in digests})
+    return {name: {node: digests.get(name, "") for node, digests in by_node.items()} for name in names}
+
+
+def _digest(path: Path) -> str:
+    try:
+        return hashlib.sha256(path.read_bytes()).hexdigest()
+    except OSError:
+        return ""
+
+
+def _number(value: object) -> float | None:
+    """Returns a finite number, or else None. Python's JSON parser accepts NaN and Infinity."""
+    if isinstance(value, bool) or not isinstance(value, int | float) or not abs(value) <= 1e18:
+        return None
+    return float(value)

@@ -1,0 +1,100 @@
+"""The lines of `objstore status` that state the configured consistency and anything that currently limits it.
+
+Storage servers on other nodes are queried for their support of strong consistency (wire/consistency/times.py). A server
+that does not respond is left out here, because the health rules report it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import Reason
+from objstore.cluster.local.servers import ServerFile, glance
+from objstore.cluster.status.collect import load_rings
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.net.listen import Address, shown
+from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY, STRONG
+
+ASK_S = 0.4
+"""The share of status's two seconds that these queries may take."""
+_AT_ONCE = 32
+_NAMED_AT_MOST = 5
+_POLICY_SECTION = "proxy-server:policy:"
+_MEANINGS = {
+    STRONG: "strong: every read sees every acknowledged write",
+    AVAILABLE: "available: a read may miss a recently acknowledged write",
+}
+
+
+def consistency(directory: ClusterDirectory, reasons: Iterable[Reason]) -> list[str]:
+    """Returns the lines that sentences() produces for a directory. Blocks for PROBE_TIMEOUT_S at most.
+
+    The list is empty if the configuration cannot be read, which status reports as a separate problem.
+    """
+    try:
+        servers = glance(directory)
+        chosen, by_policy = _chosen(servers)
+    except ConfigError:
+        return []
+    unaware = _unsupporting_servers(servers) if STRONG in (chosen, *by_policy.values()) else []
+    return sentences(chosen, by_policy, unaware, reasons)
+
+
+def sentences(
+    chosen: str, by_policy: Mapping[str, str], unaware: Sequence[Address], reasons: Iterable[Reason]
+) -> list[str]:
+    """Returns the lines to display, beginning with the configured consistency. This function does no I/O.
+
+    by_policy: The consistency of objects, by policy name.
+    unaware: The servers that do not support strong consistency.
+    """
+    found = [_MEANINGS[chosen]]
+    found += [f"objects of policy {name} are {_MEANINGS[own]}" for name, own in by_policy.items() if own != chosen]
+    if STRONG not in (chosen, *by_policy.values()):
+        return found
+    if unaware:
+        more = f" and {len(unaware) - _NAMED_AT_MOST} more" if len(unaware) > _NAMED_AT_MOST else ""
+        named = ", ".join(map(shown, unaware[:_NAMED_AT_MOST]))
+        found.append(f"not guaranteed yet for replicas on servers of Swift or of an earlier release: {named}{more}")
+    if any(reason.what in ("ring", "votes") for reason in reasons):
+        found.append("after rings are copied by hand, not guaranteed until all nodes have them and are in sync")
+    return found
+
+
+def _chosen(servers: Sequence[ServerFile]) -> tuple[str, dict[str, str]]:
+    """Returns the consistency configured for the local proxy (proxy/settings.py), or in swift.conf if there is no
+    proxy. Raises ConfigError."""
+    server = next((each for each in servers if each.role == "proxy-server"), servers[0])
+    cluster = load_cluster(server.swift_dir)
+
+    def of(section: str, otherwise: str) -> str:
+        value = server.ini.pairs(section).get("consistency", otherwise).lower()
+        return value if value in _MEANINGS else STRONG if cluster.is_strong else AVAILABLE
+
+    chosen = of("app:proxy-server", "")
+    return chosen, {policy.name: of(f"{_POLICY_SECTION}{policy.index}", chosen) for policy in cluster.policies}
+
+
+def _unsupporting_servers(servers: Sequence[ServerFile]) -> list[Address]:
+    rings = [ring for by_name in load_rings(servers).values() for ring in by_name.values()]
+    in_rings = {(device.ip, device.port) for ring in rings for device in ring.devices if device is not None}
+    others = sorted(in_rings - {server.address for server in servers})
+    if not others:
+        return []
+    # Imported here, because it loads the agents' TLS channel.
+    from objstore.cluster.rebalance.foreign_nodes import ask_server
+
+    found: list[Address] = []
+
+    def visit(group: Sequence[Address]) -> None:
+        for address in group:
+            response = ask_server(address, "OPTIONS /", ASK_S)
+            if response is not None and response.headers.get(CONSISTENCY) != STRONG:
+                found.append(address)
+
+    within({str(start): partial(visit, others[start::_AT_ONCE]) for start in range(len(others[:_AT_ONCE]))}, ASK_S)
+    return sorted(found)

@@ -1,0 +1,79 @@
+"""The status of a running cluster directory, for `objstore status` and the browser console.
+
+It combines the reports of the supervisor, the daemons and the drives with the resulting health.
+"""
+
+from __future__ import annotations
+
+import time
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import Facts, Reason, Verdict, reasons, verdict
+from objstore.cluster.local.servers import recon_directories
+from objstore.cluster.status.collect import gather
+from objstore.cluster.status.consistency import consistency
+from objstore.daemon import recon
+from objstore.runtime.process import control
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The status of a cluster.
+
+    supervisor: The supervisor's response to "status", with a row for each process.
+    daemons: A row for each daemon of each node.
+    reasons: The health problems, the most severe first.
+    """
+
+    supervisor: control.Message
+    daemons: list[dict[str, Any]]
+    facts: Facts
+    reasons: list[Reason]
+
+    @property
+    def verdict(self) -> Verdict:
+        return verdict(self.reasons)
+
+    def to_json(self) -> dict[str, Any]:
+        """Returns the status as JSON values."""
+        return {
+            **{name: value for name, value in self.supervisor.items() if name != "ok"},
+            "daemons": self.daemons,
+            "verdict": self.verdict.value,
+            "reasons": [asdict(reason) for reason in self.reasons],
+        }
+
+
+def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> Status:
+    """Collects the status. Blocks for collect.DEADLINE_S, and somewhat longer in a multi-node cluster.
+
+    It raises nothing. Anything that cannot be determined is reported as a health problem.
+    """
+    daemons = daemon_rows(directory)
+    facts = gather(directory, supervisor["processes"], daemons)
+    return Status(supervisor, daemons, facts, reasons(facts, time.time()))
+
+
+def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
+    """Returns Status.to_json() with an added `consistency` field, for which other nodes are queried."""
+    status = cluster_status(directory, supervisor)
+    return {**status.to_json(), "consistency": consistency(directory, status.reasons)}
+
+
+def daemon_rows(directory: ClusterDirectory) -> list[dict[str, Any]]:
+    """Returns the report of every daemon of every node (daemon/runner.py), with its name and node. A node whose recon
+    file cannot be read is left out."""
+    rows = []
+    for node, path in recon_directories(directory).items():
+        try:
+            entries = recon.read(recon.recon_file(path, recon.DAEMONS))
+        except OSError:
+            continue
+        rows += [
+            {**entry, "daemon": name, "node": node}
+            for name, entry in sorted(entries.items())
+            if isinstance(entry, dict)
+        ]
+    return rows

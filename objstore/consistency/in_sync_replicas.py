@@ -1,0 +1,70 @@
+"""The replicas whose responses count towards a majority in one request. Pure.
+
+A primary does not count in two cases (wire/consistency/times.py). It can report that it is stale. Or a server with a
+different ring can omit it from the primaries, in which case other proxies may already read and write without it.
+
+    this proxy's ring   A B C
+    a newer ring        A B D      A and B backfill D once both use the newer ring (wire/consistency/backfill.py)
+
+Any two of A, B and C then include a server that omits C. That leaves A and B, and every majority of the newer ring
+contains one of them.
+
+The source and the destination of a moving replica share a slot (joint_quorum.py). Neither counts until both have
+responded. A server that lists one of them lists the slot, because its ring is the one before the move or the one after.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Set
+
+from objstore.consistency.joint_quorum import Seats
+from objstore.ring.model import Node
+from objstore.wire.consistency.times import PRIMARIES, VOTE, primaries_in
+
+
+class Voters:
+    """The in-sync replicas of one read or write. A response can exclude a replica that responded earlier."""
+
+    __slots__ = ("_devices", "_pair", "_slots", "named")
+
+    def __init__(self, seats: Seats | None = None) -> None:
+        """Takes the partition's replica slots, which may be omitted if no replica moves."""
+        self._slots = seats if seats is not None and seats.pair else None
+        self._pair: set[int] = set()
+        """The members of the shared slot that have responded, whether or not they are in sync."""
+        self._devices: dict[int, int] = {}
+        self.named: Set[int] | None = None
+        """The IDs of the drives that every response lists as primaries; None until a response lists any."""
+
+    def record(self, node: Node, headers: Mapping[str, str]) -> None:
+        """Records a primary's response, which replaces its previous one."""
+        index = node.index or 0
+        if VOTE in headers:
+            self._devices.pop(index, None)
+        else:
+            self._devices[index] = node.id
+        if self._slots is not None and index in self._slots.pair:
+            self._pair.add(index)
+        text = headers.get(PRIMARIES)
+        if text:
+            named = primaries_in(text)
+            if self._slots is not None and not named.isdisjoint(self._slots.devices):
+                named |= self._slots.devices
+            self.named = named if self.named is None else self.named & named
+
+    def lose(self, node: Node) -> None:
+        """Forgets the response of a primary that has since failed."""
+        self._devices.pop(node.index or 0, None)
+        self._pair.discard(node.index or 0)
+
+    @property
+    def indexes(self) -> Set[int]:
+        """The indexes of the members that have responded and count."""
+        named = self.named
+        found = {index for index, device in self._devices.items() if named is None or device in named}
+        return found if self._slots is None or len(self._pair) == 2 else found - self._slots.pair
+
+    @property
+    def seats(self) -> Set[int]:
+        """The replica slots of those members."""
+        return self.indexes if self._slots is None else self._slots.touched(self.indexes)

@@ -1,0 +1,175 @@
+"""The sync state of a drive: the partitions for which it has every write that it has acknowledged.
+
+A drive still responds after it was emptied, replaced or restored from an older copy, or was offline for longer than
+tombstones are kept. So does a drive to which the ring has just assigned a partition. The data that such a drive returns
+is valid, but its "not found" proves nothing. The replica is stale: it does not count towards a majority until all other
+replicas have backfilled it (replication/backfill.py). Its servers report this in every response
+(wire/consistency/times.py).
+
+    <drive>/votes/<datadir>        <marker> <partition count of the ring> <Unix time in seconds>
+                                   <partition> <partition> …                    the partitions that are in sync
+    <drive>/votes/new              empty: the drive joined existing rings, and is stale unless a file says otherwise
+    <recon_cache_path>/votes-<drive>-<datadir>
+                                   <marker> <inode> <marker> <inode>            the last two <drive>/votes/<datadir>
+
+A marker is random. The record in recon_cache_path is kept off the drive, so it identifies the drive: if the drive lacks
+the recorded file, it was emptied, and if it has a different file, it was restored from a copy. Without a record, the
+drive's own file is trusted. A drive with none of these files is untracked and counts as in sync. Other releases and
+Swift ignore these files.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.fs import Fs
+
+DIRECTORY = "votes"
+_NEW = "new"
+REMEMBERED_S = 604_800.0
+"""The default time for which tombstones are kept."""
+WITHOUT_VOTE = "without_vote"
+"""The name of the replicator's counter of partitions that are still stale after a pass."""
+_MARK_BYTES = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Ballot:
+    """The partitions for which one drive is in sync.
+
+    partitions: Partition numbers as they appear in paths.
+    count: The partition count of the ring when the state was written; 0 if no ring has been consulted yet.
+    mark: The marker of the file; "" if the state does not come from a file.
+    written_s: The wall-clock time of writing.
+    """
+
+    partitions: frozenset[str] = frozenset()
+    count: int = 0
+    mark: str = ""
+    written_s: float = 0.0
+
+    def under(self, count: int) -> frozenset[str]:
+        """Returns the partitions as numbered by a ring with `count` partitions. Doubling the count splits each in
+        two."""
+        if count == self.count:
+            return self.partitions
+        if count != 2 * self.count:
+            return frozenset()
+        return frozenset(str(2 * int(each) + half) for each in self.partitions for half in (0, 1))
+
+
+NONE = Ballot()
+_File = tuple[int, int]
+"""The inode and modification time, which differ for every file that is written."""
+
+
+class Votes:
+    """Reads and writes the sync state of one data directory on a node's drives. Only a drive's replicator writes it."""
+
+    def __init__(
+        self, drives: Path | str, memory: Path | str, datadir: str, clock: Clock, remembered_s: float = REMEMBERED_S
+    ) -> None:
+        """Stores the locations of the files.
+
+        drives: The directory that contains the drives.
+        memory: The node's recon_cache_path.
+        """
+        self._drives = os.path.realpath(drives)
+        self._memory = os.path.realpath(memory)
+        self._datadir = datadir
+        self._clock = clock
+        self._remembered_s = remembered_s
+        self._known: dict[str, tuple[_File, Ballot]] = {}
+
+    def has(self, drive: str, partition: str) -> bool:
+        """Returns whether the drive is in sync for the partition. Every response calls this; it costs one stat()."""
+        ballot = self.ballot(drive)
+        return ballot is None or partition in ballot.partitions
+
+    def ballot(self, drive: str) -> Ballot | None:
+        """Returns the drive's sync state, or None if the drive is untracked."""
+        try:
+            found = os.stat(self._path(drive))
+        except OSError:
+            return NONE if self._is_tracked(drive) else None
+        except ValueError:
+            return NONE  # The name contains NUL, and the request is about to be rejected for that.
+        known = self._known.get(drive)
+        if known is None or known[0] != (found.st_ino, found.st_mtime_ns):
+            return self._read(drive)
+        return known[1]
+
+    def write(self, fs: Fs, drive: str, ballot: Ballot) -> Ballot:
+        """Writes the state durably and returns it with its new marker. Blocks. Raises OSError."""
+        ballot = replace(ballot, mark=secrets.token_hex(_MARK_BYTES), written_s=self._clock.now().seconds)
+        head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
+        text = f"{head}\n{' '.join(sorted(ballot.partitions, key=int))}\n"
+        path = self._path(drive)
+        fs.make_directories(os.path.dirname(path))
+        fd, temporary = fs.open_temporary(os.path.dirname(path), prefix=f".{self._datadir}.")
+        try:
+            try:
+                os.fchmod(fd, 0o644)
+                fs.write(fd, text.encode())
+                fs.sync(fd)
+                inode = os.fstat(fd).st_ino
+            finally:
+                os.close(fd)
+            # Record the new file first, so that a reader of it finds the record. The previous file stays valid until
+            # the rename.
+            if os.path.isdir(self._memory):
+                before = (self._recorded(drive) or [])[:2]
+                fs.replace_file(self._record_path(drive), " ".join([ballot.mark, str(inode), *before]).encode())
+            fs.rename_durable(temporary, path)
+        except BaseException:
+            fs.unlink(temporary)
+            raise
+        return ballot
+
+    def _read(self, drive: str) -> Ballot:
+        """Reads the drive's file. Returns NONE if it is unreadable, belongs to another drive or is too old."""
+        try:
+            with open(self._path(drive), encoding="ascii") as file:
+                found = os.fstat(file.fileno())
+                mark, count, written_s = file.readline().split()
+                ballot = Ballot(frozenset(file.readline().split()), int(count), mark, float(written_s))
+        except (OSError, ValueError):
+            return NONE
+        recorded = self._recorded(drive)
+        if recorded is not None and [mark, str(found.st_ino)] not in (recorded[:2], recorded[2:]):
+            return NONE
+        if self._clock.now().seconds - ballot.written_s > self._remembered_s:
+            return NONE
+        self._known[drive] = (found.st_ino, found.st_mtime_ns), ballot
+        return ballot
+
+    def _is_tracked(self, drive: str) -> bool:
+        new = f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}"
+        return os.access(new, os.F_OK) or os.access(self._record_path(drive), os.F_OK)
+
+    def _recorded(self, drive: str) -> list[str] | None:
+        """Returns the fields of the record in recon_cache_path, or None if there is no record."""
+        try:
+            with open(self._record_path(drive), encoding="ascii") as file:
+                return file.read().split()
+        except (OSError, ValueError):
+            return None
+
+    def _path(self, drive: str) -> str:
+        return f"{self._drives}/{drive}/{DIRECTORY}/{self._datadir}"
+
+    def _record_path(self, drive: str) -> str:
+        return f"{self._memory}/{DIRECTORY}-{drive}-{self._datadir}"
+
+
+def withhold(fs: Fs, drive: Path) -> None:
+    """Marks the drive as stale, so that every partition assigned to it is backfilled first. Blocks. Raises OSError."""
+    directory = str(drive / DIRECTORY)
+    fs.make_directories(directory)
+    for name in os.listdir(directory):
+        fs.unlink(f"{directory}/{name}")
+    fs.replace_file(f"{directory}/{_NEW}", b"")

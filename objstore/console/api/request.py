@@ -1,0 +1,37 @@
+"""An administrator's request to the console's API, as its handler receives it in a native thread."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from objstore.admin.reports.moves import Pace
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.strict_json import Fields
+
+
+class Refused(Exception):
+    """The request is refused with this status. The message gives the reason."""
+
+    def __init__(self, status: int, text: str) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """An authenticated administrative request.
+
+    author: The name of the administrator.
+    pace: The rate at which this server has seen partitions move.
+    name: The last segment of the path, if the route has a variable one.
+    """
+
+    directory: ClusterDirectory
+    author: str
+    pace: Pace
+    name: str = ""
+    body: bytes = b""
+
+    def fields(self) -> Fields:
+        """Parses the body. Raises BadFields."""
+        return Fields.parse(self.body, "body")

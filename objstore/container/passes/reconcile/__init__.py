@@ -1,0 +1,1 @@
+"""The container-reconciler daemon, which moves objects that were written with the wrong storage policy."""

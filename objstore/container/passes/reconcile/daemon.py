@@ -1,0 +1,286 @@
+"""The container-reconciler, which moves objects that were written with the wrong storage policy to the right one.
+
+If both sides of a network partition create the same container with different policies, one policy wins, and the objects
+that were written with the other become unreachable. The container replicator adds their rows to the queue
+.misplaced_objects. For each entry, this pass does the following, each step only after the previous one is confirmed:
+
+1. It queries all replicas of the container for its policy.
+2. It copies the object to that policy, with a timestamp just after the object's own.
+3. It deletes the old copy.
+4. It removes the entry.
+
+After an interruption the pass starts again, and recognizes an earlier copy by its timestamp. An entry waits if the
+container's replicas are unavailable or disagree, or if the object may be on a node that is down. Nothing is deleted
+because a response is missing. See doc/formats/databases.md. Source: tests/vectors/wire/reconciler.jsonl.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from objstore.config.settings import reads
+from objstore.container.passes.reconcile.plan import (
+    MOVE_OFFSET,
+    TOMBSTONE_OFFSET,
+    Copy,
+    Entry,
+    Step,
+    claim_of,
+    entry_of,
+    later,
+    moved_headers,
+    policy_of,
+    queue_names,
+    step_for,
+)
+from objstore.container.passes.reconcile.settings import ContainerReconcilerSettings
+from objstore.core.hashing import HashSecrets
+from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
+from objstore.daemon.context import Surroundings
+from objstore.daemon.node_share import TAKEOVER_S, Shares, belongs
+from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.db.container.misplaced import QUEUE_ACCOUNT
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.peers.node_client import NodeClient, Reply
+from objstore.peers.queue_rows import QueueRows, Removal, direct_client
+from objstore.ring.model import Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.request import POLICY_INDEX
+
+SLICES = 16
+"""The number of jobs in a pass. The entries are divided among them by name."""
+ENTRIES_AT_MOST = 100_000
+"""The limit for one pass. The next pass handles the remaining entries."""
+_log = logging.getLogger("objstore.container.reconciler")
+
+
+class QueueRemover(Protocol):
+    """The part of QueueRows (peers/queue_rows.py) that the reconciler uses."""
+
+    def remove(self, account: str, container: str, rows: Sequence[Removal], *, one_by_one: bool = False) -> bool: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ReconcileJob(Job):
+    slice: int
+
+
+class ContainerPolicies:
+    """Queries all primaries of a container for its storage policy."""
+
+    def __init__(self, calls: NodeClient, ring: Callable[[], Ring], secrets: HashSecrets, clock: Clock) -> None:
+        self._calls = calls
+        self._ring = ring
+        self._secrets = secrets
+        self._clock = clock
+
+    def of(self, account: str, container: str) -> int | None:
+        """Returns the container's policy index, or None if it cannot be determined now."""
+        ring = self._ring()
+        partition = ring.partition(self._secrets.digest(account, container))
+        headers = [("X-Timestamp", self._clock.now().internal)]
+        path = quoted(f"/{partition}/{account}/{container}")
+        replies = self._calls.ask_all(ring.primaries(partition), "HEAD", path, headers)
+        return policy_of(
+            claim_of(reply.status, reply.headers) if isinstance(reply, Reply) else None for reply in replies
+        )
+
+
+class ContainerReconciler:
+    """The Pass of objstore-container-reconciler.
+
+    rank(entry name): Returns the number of nodes that precede this one in responsibility for an entry.
+    """
+
+    name = "container-reconciler"
+
+    def __init__(
+        self,
+        settings: ContainerReconcilerSettings,
+        client: InternalClient,
+        queue: QueueRemover,
+        policy_of_container: Callable[[str, str], int | None],
+        rank: Callable[[str], int],
+        clock: Clock,
+    ) -> None:
+        self._settings = settings
+        self._client = client
+        self._queue = queue
+        self._policy_of_container = policy_of_container
+        self._rank = rank
+        self._clock = clock
+        self._entries: list[Entry] | None = None
+        self._listing = green.Semaphore(1)
+
+    def jobs(self, scope: Scope) -> Iterator[ReconcileJob]:
+        self._entries = None
+        for number in range(SLICES):
+            yield ReconcileJob(f"{QUEUE_ACCOUNT}/{number}", "", number)
+
+    def run(self, job: ReconcileJob) -> Counts:
+        counts: Counter[str] = Counter()
+        for entry in self._found(counts):
+            if belongs(entry.queue, entry.name, job.slice, SLICES) and self._is_mine(entry):
+                self._reconcile(entry, counts)
+        return counts
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        return {}
+
+    # The queue
+
+    def _found(self, counts: Counter[str]) -> list[Entry]:
+        """Returns all entries of the queue, which is listed once per pass."""
+        with self._listing:
+            if self._entries is None:
+                self._entries = []
+                try:
+                    self._find(self._entries, counts)
+                except ListingFailed as error:
+                    _log.warning("%s: the queue cannot be listed; the next pass will retry", error)
+                    counts[FAILURES] += 1
+            return self._entries
+
+    def _find(self, found: list[Entry], counts: Counter[str]) -> None:
+        """Appends the entries of the queue to `found`. Raises ListingFailed."""
+        pages = self._client.pages(f"/v1/{QUEUE_ACCOUNT}")
+        listed = {str(row.get("name", "")) for page in pages for row in page.rows}
+        for queue in queue_names(self._clock.now(), sorted(listed)):
+            before = len(found)
+            for page in self._client.pages(f"/v1/{QUEUE_ACCOUNT}/{queue}"):
+                for row in page.rows:
+                    entry = entry_of(queue, row)
+                    if entry is None:
+                        counts["strange"] += 1
+                        _log.warning(
+                            "queue=%s row=%r: the row is not a queue entry and is skipped", queue, row.get("name")
+                        )
+                    else:
+                        found.append(entry)
+                if len(found) >= ENTRIES_AT_MOST:
+                    return
+            if queue in listed and len(found) == before:
+                self._drop_if_past(queue)
+
+    def _drop_if_past(self, queue: str) -> None:
+        """Deletes an empty queue container that is older than reclaim_age.
+
+        A server that still holds an entry refuses the DELETE, and a late entry revives the container.
+        """
+        if int(queue) < self._clock.now().seconds - self._settings.reclaim_age:
+            self._client.request("DELETE", f"/v1/{QUEUE_ACCOUNT}/{queue}").discard()
+
+    def _is_mine(self, entry: Entry) -> bool:
+        settings = self._settings
+        if settings.processes:
+            return belongs(entry.queue, entry.name, settings.process, settings.processes)
+        return self._age_s(entry) >= self._rank(entry.name) * TAKEOVER_S
+
+    # One entry
+
+    def _reconcile(self, entry: Entry, counts: Counter[str]) -> None:
+        index = self._policy_of_container(entry.account, entry.container)
+        if index is None:
+            counts["undecided"] += 1
+            return
+        if index == entry.policy_index:
+            step = Step.POP
+        elif entry.is_delete:
+            step = self._repeat_delete(entry, index)
+        else:
+            step = self._move_object(entry, index)
+        counts[step.value] += 1
+        if step in (Step.FAIL, Step.LATER):
+            return
+        if step is Step.DROP:
+            _log.warning(
+                "name=%r policy=%d: the object was not found within reclaim_age; its entry is dropped",
+                entry.path,
+                entry.policy_index,
+            )
+        if not self._queue.remove(QUEUE_ACCOUNT, entry.queue, [Removal(entry.name, entry.pop_at)]):
+            counts[FAILURES] += 1
+
+    def _repeat_delete(self, entry: Entry, index: int) -> Step:
+        """Repeats in the right policy a DELETE that was sent to the wrong one."""
+        is_done = self._tombstone(entry.path, index, later(entry.at, TOMBSTONE_OFFSET))
+        return Step.DELETE_OLD if is_done else Step.FAIL
+
+    def _move_object(self, entry: Entry, index: int) -> Step:
+        """Moves an object that was written to the wrong policy."""
+        response = self._request_newest("HEAD", entry.path, index)
+        response.discard()
+        right = Copy.of(response.status, response.headers)
+        source = self._request_newest("GET", entry.path, entry.policy_index)
+        try:
+            wrong = Copy.of(source.status, source.headers)
+            step = step_for(entry, right, wrong, self._age_s(entry), self._settings.reclaim_age)
+            if step is Step.MOVE and not self._copy(entry.path, index, source, wrong.timestamp):
+                return Step.FAIL
+        finally:
+            source.close()
+        if step in (Step.MOVE, Step.DELETE_OLD):
+            newest = max(entry.at, wrong.timestamp) if wrong.is_there else entry.at
+            if not self._tombstone(entry.path, entry.policy_index, later(newest, TOMBSTONE_OFFSET)):
+                return Step.FAIL
+        if step is Step.MOVE:
+            _log.info("name=%r from=%d to=%d: moved", entry.path, entry.policy_index, index)
+        return step
+
+    def _copy(self, path: str, index: int, source: SubResponse, at: Timestamp) -> bool:
+        """Copies an object. Returns whether a quorum of the right policy now has it, or a newer version."""
+        length = source.headers.get("content-length", "")
+        if not length.isdigit():
+            return False
+        headers = {
+            **moved_headers(source.headers),
+            "X-Timestamp": later(at, MOVE_OFFSET).internal,
+            POLICY_INDEX: str(index),
+        }
+        response = self._client.request("PUT", path, headers=headers, body=source.body, length_bytes=int(length))
+        response.discard()
+        return is_success(response.status)
+
+    def _tombstone(self, path: str, index: int, at: Timestamp) -> bool:
+        headers = {"X-Timestamp": at.internal, POLICY_INDEX: str(index)}
+        response = self._client.request("DELETE", path, headers=headers)
+        response.discard()
+        # 404 means that there was no object, and the tombstones were written. 409 means that a newer version exists.
+        return is_success(response.status) or response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
+
+    def _request_newest(self, method: str, path: str, index: int) -> SubResponse:
+        """Requests the newest replica, even if it has expired, because an object is moved unchanged."""
+        headers = {
+            POLICY_INDEX: str(index),
+            "X-Newest": "true",
+            OPEN_EXPIRED: "true",
+        }
+        return self._client.request(method, path, headers=headers)
+
+    def _age_s(self, entry: Entry) -> float:
+        return self._clock.now().seconds - entry.recorded_at.seconds
+
+
+@reads(ContainerReconcilerSettings)
+def factory(surroundings: Surroundings[ContainerReconcilerSettings]) -> ContainerReconciler:
+    """Creates the pass. Raises ConfigError."""
+    settings, cluster, clock = surroundings.settings, surroundings.cluster, surroundings.clock
+    ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
+    # An encrypted object is moved unchanged. With another key it would be a different object with the same age.
+    pipeline = surroundings.pipeline(settings.internal_client_conf_path, without=("encryption",))
+    client = InternalClient(pipeline, "objstore container-reconciler")
+    calls = direct_client()
+    policies = ContainerPolicies(calls, lambda: ring.current, cluster.secrets, clock)
+    queue = QueueRows(calls, lambda: ring.current, cluster.secrets)
+    shares = Shares(lambda: ring.current, surroundings.address, clock.monotonic)
+    return ContainerReconciler(settings, client, queue, policies.of, shares.rank, clock)

@@ -1,0 +1,169 @@
+"""The requests that container sync sends to a remote cluster, and the interpretation of their responses.
+
+Every request is signed and carries the timestamp of the original. A row counts as done only if the remote cluster has
+accepted it, already has it, or has a newer version. After any other response the row is retried. No response causes a
+local deletion or change. See doc/formats/servers.md.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from itertools import cycle
+from typing import Protocol
+
+from objstore.container.passes.sync.target import Target
+from objstore.core.errors import DomainError
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
+from objstore.http.client.api import PeerError
+from objstore.http.client.external import Headers, OpenAnswer, ServiceError
+from objstore.http.status import HTTPStatus, is_success
+
+_RESPONSE_BYTES = 65536
+_LINK_ITSELF = "?symlink=get"
+"""Requests a symlink itself instead of its target."""
+
+
+class Verdict(Enum):
+    DONE = "done"
+    FAILED = "failed"
+    """This row failed, locally or in the remote cluster. Other rows may succeed."""
+    AWAY = "away"
+    """The remote cluster is unreachable or unresponsive, or has closed the connection."""
+    REFUSED = "refused"
+    """The remote cluster rejects the credentials or lacks the container, so other rows will probably fail too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Said:
+    """The result of syncing one row.
+
+    why: The reason for a failure, for the log. It is empty if the row is done.
+    is_known: The row is done although nothing was sent.
+    """
+
+    verdict: Verdict
+    why: str = ""
+    is_known: bool = False
+
+
+DONE = Said(Verdict.DONE)
+KNOWN = Said(Verdict.DONE, is_known=True)
+
+
+class SourceBroken(Exception):
+    """The local object could not be read to its end."""
+
+
+class Client(Protocol):
+    """The part of the HTTP client in http/client/external.py that container sync uses."""
+
+    def open(
+        self,
+        method: str,
+        url: str,
+        headers: Headers = (),
+        body: bytes | Iterable[bytes] = b"",
+        length: int | None = None,
+    ) -> OpenAnswer: ...
+
+
+class Peer:
+    """A client of remote clusters. `clients` has one HTTP client for each route, and requests use them in rotation."""
+
+    def __init__(self, clients: Sequence[Client]) -> None:
+        assert clients
+        self._clients: Iterator[Client] = cycle(clients)
+
+    def newest(self, target: Target, name: str, at: Timestamp) -> Timestamp | Said:
+        """Returns the timestamp of the remote object, ZERO if there is none, or a RowSyncResult if the query failed."""
+        response = self._request("HEAD", target, name, at, query=_LINK_ITSELF)
+        if isinstance(response, Said):
+            return response
+        status, headers = response
+        if status == HTTPStatus.NOT_FOUND:
+            return ZERO
+        if not is_success(status):
+            return _failure("HEAD", status)
+        try:
+            return Timestamp.parse(headers.get("x-timestamp", ""))
+        except InvalidTimestamp:
+            return ZERO  # A PUT will find out which version is newer.
+
+    def put(
+        self,
+        target: Target,
+        name: str,
+        at: Timestamp,
+        headers: Mapping[str, str],
+        body: Iterable[bytes],
+        length: int,
+        query: str = "",
+    ) -> Said:
+        """Uploads an object. `headers` are WSGI strings. If reading the body raises an error, the row has failed."""
+        response = self._request("PUT", target, name, at, list(headers.items()), body, length, query)
+        if isinstance(response, Said):
+            return response
+        status = response[0]
+        if status == HTTPStatus.CONFLICT:
+            return DONE  # The remote cluster has a newer version.
+        if status == HTTPStatus.NOT_FOUND:
+            return Said(Verdict.REFUSED, "PUT returned 404: there is no such container")
+        return DONE if is_success(status) else _failure("PUT", status)
+
+    def delete(self, target: Target, name: str, at: Timestamp) -> Said:
+        response = self._request("DELETE", target, name, at)
+        if isinstance(response, Said):
+            return response
+        status = response[0]
+        # 404 means that there was no object, and the tombstone rejects older writes. 409 means that a newer version
+        # exists.
+        if is_success(status) or status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
+            return DONE
+        return _failure("DELETE", status)
+
+    def _request(
+        self,
+        method: str,
+        target: Target,
+        name: str,
+        at: Timestamp,
+        headers: Sequence[tuple[str, str]] = (),
+        body: bytes | Iterable[bytes] = b"",
+        length: int | None = None,
+        query: str = "",
+    ) -> tuple[int, Mapping[str, str]] | Said:
+        path = target.object_path(name)
+        if not isinstance(body, bytes):
+            body = _local_body(body)
+        signed = target.credentials(method, path, at.normal, os.urandom(16).hex())
+        try:
+            with next(self._clients).open(
+                method, target.root + path + query, [*headers, *signed], body, length
+            ) as response:
+                response.read_all(_RESPONSE_BYTES)
+                return response.status, response.headers
+        except ServiceError as error:
+            return Said(Verdict.AWAY, str(error))
+        except (SourceBroken, ValueError) as error:
+            return Said(Verdict.FAILED, f"{method}: reading the local object failed: {error}")
+
+
+def _local_body(body: Iterable[bytes]) -> Iterator[bytes]:
+    """Yields a local body, and raises SourceBroken for read errors so that the remote cluster is not blamed for
+    them."""
+    try:
+        yield from body
+    except (DomainError, PeerError, OSError) as error:
+        raise SourceBroken(str(error)) from error
+
+
+def _failure(method: str, status: int) -> Said:
+    reason = f"{method} returned {status}"
+    if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+        return Said(
+            Verdict.REFUSED, f"{reason}: check that the container's key and the realm's key match on both sides"
+        )
+    return Said(Verdict.FAILED, reason)

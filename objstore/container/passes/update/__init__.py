@@ -1,0 +1,1 @@
+"""The container-updater daemon, which reports container counts that the accounts have not acknowledged."""

@@ -1,0 +1,135 @@
+"""Tracks the databases that have not changed since they were found up to date, so that a pass need not open them.
+
+An unchanged database still becomes due from time to time: one interval after its last change, and then whenever its age
+has grown by AGE_FACTOR. daemon.py explains why.
+
+A partition in which nothing is due is skipped by its change token (runtime/disk/change_tokens.py), without checking its
+databases.
+
+A database is identified by the stat() results of its files. File system clocks advance only every few milliseconds, so
+a file that has just changed may change again without a new time. Such a file is never recorded as unchanged.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from typing import NamedTuple
+
+from objstore.core.change_tokens import is_same
+from objstore.db.location import Location
+
+AGE_FACTOR = 4
+REMEMBERED_MAX = 100_000
+"""The number of databases that a process tracks, at about 300 bytes each. Any others are opened in every pass."""
+_TICK_NS = 1_000_000_000
+
+
+class Look(NamedTuple):
+    """The inode, size and modification time of each of a database's files. `newest_ns` is the latest of these times."""
+
+    files: tuple[tuple[int, int, int], ...]
+    newest_ns: int
+
+
+def look(location: Location) -> Look | None:
+    """Returns the signature of a database, or None if it is missing or unreadable. Blocks; for native threads."""
+    try:
+        paths = location.files()
+        status = [os.stat(path) for path in paths]
+        if not status:
+            return None
+        try:
+            status.append(os.stat(location.pending_path))
+        except FileNotFoundError:
+            pass
+    except OSError:
+        return None
+    return Look(
+        tuple((each.st_ino, each.st_size, each.st_mtime_ns) for each in status),
+        max(each.st_mtime_ns for each in status),
+    )
+
+
+class _Quiet(NamedTuple):
+    """An idle partition: its change token, the period in which nothing is due (in wall-clock time), and its
+    databases."""
+
+    stamp: bytes
+    noted_s: float
+    due_s: float
+    directories: tuple[str, ...]
+
+
+class Seen:
+    """The signatures and due times of the databases that were found up to date.
+
+    again_s: The time from a change until an up-to-date database first becomes due; 0 means never.
+    settled_s: A wall-clock time. An earlier process found every database up to date that has not changed since then.
+    """
+
+    def __init__(self, limit: int = REMEMBERED_MAX, again_s: float = 0.0, settled_s: float = 0.0) -> None:
+        self._limit = limit
+        self._again_s = again_s
+        self._clean_pass_ns = (settled_s - 1.0) * 1e9
+        self._signatures: dict[str, Look] = {}
+        self._due_s: dict[str, tuple[float, float]] = {}
+        self._quiet: dict[str, _Quiet] = {}
+
+    def quiet(self, partition_path: str, stamp: bytes, now_s: float) -> tuple[str, ...] | None:
+        """Returns the databases of a partition that can be skipped, or None if it has to be checked.
+
+        stamp: The partition's current change token.
+        """
+        known = self._quiet.get(partition_path)
+        if known is None or not is_same(stamp, known.stamp) or not known.noted_s <= now_s < known.due_s:
+            return None
+        return known.directories
+
+    def note_quiet(self, partition_path: str, stamp: bytes, now_s: float, directories: tuple[str, ...]) -> None:
+        """Records that no database of a partition has changed or is due. `stamp` was taken before they were checked."""
+        due_s = min((self._due_s[each][1] for each in directories if each in self._due_s), default=math.inf)
+        self._quiet[partition_path] = _Quiet(stamp, now_s, due_s, directories)
+
+    def is_unchanged(self, location: Location, now: Look) -> bool:
+        return self._signatures.get(location.directory) == now
+
+    def was_settled(self, location: Location, now: Look) -> bool:
+        """Returns whether a database is new to this process, and has not changed since the last clean pass."""
+        return location.directory not in self._signatures and now.newest_ns < self._clean_pass_ns
+
+    def is_due(self, location: Location, now_s: float) -> bool:
+        """Returns whether an unchanged database is due for another report. `now_s` is the wall-clock time.
+
+        If the clock has been set back, the recorded due time may be years away, so the database is due at once.
+        """
+        noted_s, due_s = self._due_s.get(location.directory, (-math.inf, math.inf))
+        return now_s >= due_s or now_s < noted_s
+
+    def remember(self, location: Location, before: Look, now_s: float, rank: int = 0) -> None:
+        """Records that a database was up to date.
+
+        before: Its signature from before the check.
+        now_s: The wall-clock time of the check.
+        rank: The number of other replicas that also report it, and sooner.
+
+        A file with a time in the future, written under a wrong clock, is recorded too, because its next change will
+        give it another time.
+        """
+        age_s = now_s - before.newest_ns / 1e9
+        if abs(age_s) * 1e9 < _TICK_NS:
+            return
+        if location.directory in self._signatures or len(self._signatures) < self._limit:
+            self._signatures[location.directory] = before
+            if self._again_s:
+                # A wait that depends only on the age needs no history, and a restart does not reset it.
+                wait_s = max(self._again_s, age_s * (AGE_FACTOR - 1)) * AGE_FACTOR**rank
+                self._due_s[location.directory] = now_s, now_s + wait_s
+
+    def forget_others(self, directories: set[str]) -> None:
+        """Forgets the databases that a complete pass did not find."""
+        for directory in self._signatures.keys() - directories:
+            del self._signatures[directory]
+            self._due_s.pop(directory, None)
+        for place in [place for place, known in self._quiet.items() if not directories.issuperset(known.directories)]:
+            del self._quiet[place]

@@ -1,0 +1,276 @@
+"""The container-updater, which finds containers whose counts their account lacks, and reports them.
+
+The container server reports changes within seconds (container/reporter.py). This pass finds the reports that were lost
+because a process exited or an account server was down. A job is one database that has changed since it was last found
+to be up to date. The report goes to all primaries of the account, and the database records it when all have
+acknowledged. If no majority acknowledges, the account is skipped for a while.
+
+An acknowledged report is repeated at growing intervals, more often by the container's first primary than by the others.
+The reason is that an account replicator may overwrite a fresh report with another replica's older counts. Older counts
+cannot be told from newer ones, so the account's replicas would converge on them.
+
+A database on a handoff is not reported. It may be stale, and it would be removed before it could correct its report,
+while the primaries assume that the account has their counts. The primaries report once the replicator has pushed the
+database to them. See doc/formats/databases.md and doc/formats/servers.md.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from objstore.config.settings import reads
+from objstore.container.account_update import update_of
+from objstore.container.passes.update.change_tracker import Look, Seen, look
+from objstore.container.passes.update.settings import ContainerUpdaterSettings
+from objstore.container.report_state import (
+    IN_DOUBT,
+    facts,
+    is_acknowledged_by_all,
+    is_acknowledged_by_majority,
+    is_in_doubt,
+    needs_report,
+)
+from objstore.container.shard_upkeep import ShardUpkeep
+from objstore.core.errors import DeviceUnavailable, DomainError, NotFound
+from objstore.core.hashing import HashSecrets
+from objstore.daemon import recon
+from objstore.daemon.context import Surroundings
+from objstore.daemon.interleave import interleaved
+from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.db import on_disk
+from objstore.db.connection import IDLE_CONNECTIONS_OF_A_WALK
+from objstore.db.container.broker import KIND, ContainerBroker, ContainerInfo
+from objstore.db.database import Database, Databases
+from objstore.db.location import CONTAINERS, Location
+from objstore.http.status import is_success
+from objstore.peers.account_rows import AccountRows
+from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.peers.unresponsive import UnresponsiveServers
+from objstore.ring.local import belongs_elsewhere, rank_of
+from objstore.ring.model import Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.wire.account_update import OVERRIDE_DELETED
+from objstore.wire.container_change import ABANDONED_S
+
+_log = logging.getLogger("objstore.container-updater")
+AGAIN_PER_PASS = 10
+"""The number of acknowledged reports that one pass repeats.
+
+If ten thousand containers were created in an hour, all of them become due in the next hours, and none is urgent.
+"""
+_CLEAN_PASS_KEY = "container_updater_settled"
+"""The recon key for the start time of the last pass that left no work undone."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReportContainer(Job):
+    """A job that reports one container.
+
+    before: The signature of the database's files when the job was created.
+    is_again: The container is reported although the account has acknowledged its counts.
+    """
+
+    location: Location
+    before: Look
+    is_again: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CannotRead(Job):
+    reason: str
+
+
+UpdateJob = ReportContainer | CannotRead
+
+
+@dataclass(slots=True)
+class ContainerUpdater:
+    """The Pass of the container-updater.
+
+    ring: Returns the current account ring.
+    suppression_s: How long an account that does not acknowledge is skipped.
+    is_handoff(device, partition): Returns whether the drive is a handoff for the partition.
+    rank(device, partition): Returns the drive's index among the partition's primaries.
+    is_strong: The cluster has strong consistency.
+    shards: Also reports the counts of a shard to its root.
+    """
+
+    devices: Devices
+    databases: Databases
+    secrets: HashSecrets
+    ring: Callable[[], Ring]
+    peers: AccountRows
+    clock: Clock
+    suppression_s: float = 60.0
+    seen: Seen = field(default_factory=Seen)
+    is_handoff: Callable[[str, int], bool] = lambda device, partition: False
+    rank: Callable[[str, int], int] = lambda device, partition: 0
+    name: str = "container-updater"
+    is_strong: bool = False
+    shards: ShardUpkeep | None = None
+    _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
+    _repeats_left: int = field(default=0, init=False)
+
+    # Finding jobs
+
+    def jobs(self, scope: Scope) -> Iterator[UpdateJob]:
+        self._forget_suppressed()
+        self._repeats_left = AGAIN_PER_PASS
+        found: set[str] = set()
+        names = [name for name in self.devices.all_names() if scope.has_device(name)]
+        yield from interleaved(self._jobs_of(name, scope, found) for name in names)
+        if scope.is_everything:
+            self.seen.forget_others(found)
+
+    def _jobs_of(self, device: str, scope: Scope, found: set[str]) -> Iterator[UpdateJob]:
+        try:
+            path = self.devices.path(device)
+            partitions = [each for each in on_disk.partitions(path, CONTAINERS) if scope.has_partition(each)]
+            now_s = self.clock.now().seconds
+            tokens = on_disk.stamps(path, CONTAINERS, partitions, now_s)
+            for partition, token in zip(partitions, tokens, strict=True):
+                place = f"{path}/{CONTAINERS}/{partition}"
+                known = self.seen.quiet(place, token, now_s)
+                if known is not None:
+                    found.update(known)
+                elif not self.is_handoff(device, partition):
+                    locations = tuple(on_disk.locations(path, CONTAINERS, partition))
+                    found.update(location.directory for location in locations)
+                    jobs = [job for location in locations if (job := self._job_of(device, location)) is not None]
+                    yield from jobs
+                    if not jobs:
+                        self.seen.note_quiet(place, token, now_s, tuple(each.directory for each in locations))
+        except (OSError, DeviceUnavailable) as error:
+            yield CannotRead(f"{device}/{CONTAINERS}", device, str(error))
+
+    def _job_of(self, device: str, location: Location) -> ReportContainer | None:
+        """Returns the job for a database, or None if there is no database or no reason to open it."""
+        before = look(location)
+        if before is None:
+            return None
+        if self.seen.was_settled(location, before):
+            self._remember(device, location, before, self.clock.now().seconds)
+        is_again = self.seen.is_unchanged(location, before)
+        if is_again:
+            if self._repeats_left <= 0 or not self.seen.is_due(location, self.clock.now().seconds):
+                return None
+            self._repeats_left -= 1
+        return ReportContainer(f"{device}/{location.partition}/{location.hash}", device, location, before, is_again)
+
+    # Running jobs
+
+    def run(self, job: UpdateJob) -> Counts:
+        if isinstance(job, CannotRead):
+            _log.error("device=%s error=%r: the drive's containers cannot be read", job.device, job.reason)
+            return {FAILURES: 1}
+        now_s = self.clock.now().seconds
+        try:
+            return self._update(job, now_s)
+        except NotFound:
+            return {}
+        except DomainError as error:
+            _log.warning("container=%s error=%r: not reported to its account", job.key, error)
+            return {FAILURES: 1}
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        is_clean = report.is_complete and not report.counts.get("suppressed")
+        return {
+            "container_updater_sweep": report.elapsed_s,
+            **({_CLEAN_PASS_KEY: report.started_s} if is_clean else {}),
+        }
+
+    def _update(self, job: ReportContainer, now_s: float) -> Counts:
+        broker = ContainerBroker(Database(self.databases, job.location))
+        info = broker.info()
+        if self.secrets.hash_path(info.account, info.container) != job.location.hash:
+            # A report would overwrite the account's row for another container.
+            _log.error("container=%s name=%r: the database's path does not match its name", job.key, info.path)
+            return {FAILURES: 1}
+        if not needs_report(info) and not job.is_again:
+            self._remember(job.device, job.location, job.before, now_s)
+            return {"no_changes": 1}
+        if self.is_strong and info.is_revived and not broker.database.look(_is_abandoned, job.location, now_s):
+            return {"suppressed": 1}
+        if self._suppressed_until.get(info.account, 0.0) > self.clock.monotonic():
+            return {"suppressed": 1}
+        successes, replicas = self._report(info)
+        is_root_updated = self.shards is None or self.shards.report_counts(broker, info)
+        if not needs_report(info):
+            # A repeated report is sent only once, even if a replica was down or no longer has the account.
+            self._remember(job.device, job.location, job.before, now_s)
+            return {"asked": 1, "again": 1}
+        if not (is_root_updated and is_acknowledged_by_all(successes, replicas)):
+            if not is_in_doubt(info):
+                broker.reported(*IN_DOUBT)
+            if not is_acknowledged_by_majority(successes, replicas):
+                self._suppressed_until[info.account] = self.clock.monotonic() + self.suppression_s
+            return {"asked": 1, FAILURES: 1}
+        broker.reported(*facts(info))
+        return {"asked": 1, "success": 1}
+
+    def _remember(self, device: str, location: Location, before: Look, now_s: float) -> None:
+        self.seen.remember(location, before, now_s, self.rank(device, int(location.partition)))
+
+    def _report(self, info: ContainerInfo) -> tuple[int, int]:
+        """Sends the report. Returns the number of account replicas that acknowledged it, and the number of all."""
+        ring = self.ring()
+        partition = ring.partition(self.secrets.digest(info.account))
+        nodes = ring.primaries(partition)
+        headers = {**update_of(info).headers(), OVERRIDE_DELETED: "yes"}
+        tasks = [
+            green.spawn(self.peers.report, node, partition, info.account, info.container, headers) for node in nodes
+        ]
+        return sum(is_success(task.join()) for task in tasks), len(nodes)
+
+    def _forget_suppressed(self) -> None:
+        now = self.clock.monotonic()
+        for account in [account for account, until in self._suppressed_until.items() if until <= now]:
+            self._suppressed_until.pop(account, None)
+
+
+@reads(ContainerUpdaterSettings)
+def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUpdater:
+    settings, cluster = surroundings.settings, surroundings.cluster
+    databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_OF_A_WALK)
+    ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")
+    calls = NodeClient(
+        "container-updater", Timeouts(settings.conn_timeout, settings.node_timeout), unresponsive=UnresponsiveServers()
+    )
+    containers = ReloadingRing(cluster.swift_dir / "container.ring.gz")
+    ip, port = surroundings.address
+    addresses = local_addresses(ip)
+    return ContainerUpdater(
+        surroundings.devices,
+        databases,
+        cluster.secrets,
+        lambda: ring.current,
+        AccountRows(calls),
+        surroundings.clock,
+        settings.account_suppression_time,
+        seen=Seen(again_s=settings.tell_again_after, settled_s=_last_clean_pass_s(settings.recon_directory)),
+        is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
+        rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),
+        is_strong=cluster.is_strong,
+        shards=ShardUpkeep(calls, lambda: containers.current, cluster.secrets, surroundings.clock),
+    )
+
+
+def _is_abandoned(location: Location, now_s: float) -> bool:
+    """Returns whether a database has been unchanged for so long that none of its rows will be rolled back."""
+    found = look(location)
+    return found is not None and abs(now_s - found.newest_ns / 1e9) >= ABANDONED_S
+
+
+def _last_clean_pass_s(recon_directory: Path) -> float:
+    """Returns the start time of the last pass that left no work undone, also in an earlier process, or 0.0."""
+    try:
+        return float(recon.read(recon.recon_file(recon_directory, KIND.server)).get(_CLEAN_PASS_KEY, 0.0))
+    except (OSError, TypeError, ValueError):
+        return 0.0

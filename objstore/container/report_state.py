@@ -1,0 +1,64 @@
+"""Pure rules that decide whether a container has to be reported to its account again.
+
+The reported_* columns of a container's database hold the last report that every replica of the account acknowledged. An
+account replica that was down has older counts, and its replicator would push them to the others, which cannot tell
+which counts are newer. A container therefore keeps reporting until all replicas have acknowledged.
+
+A report that only some replicas may have stored sets the columns to IN_DOUBT. If the columns kept their values and the
+container's counts returned to those values, no report would be due, and those replicas would keep the wrong counts
+forever. See doc/formats/databases.md.
+
+With strong consistency, an object that arrives in a deleted container is rolled back
+(proxy/consistency/container_deletion.py). Its count would put the container into the account's listing meanwhile, so it
+is reported only if the object remains.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from objstore.db.container.broker import ContainerInfo
+
+
+class Facts(NamedTuple):
+    """The values of a report, which are the arguments of ContainerBroker.reported()."""
+
+    put_timestamp: str
+    delete_timestamp: str
+    object_count: int
+    bytes_used: int
+
+
+IN_DOUBT = Facts("0", "0", 0, 0)
+"""A state that no existing container has, so a report stays due until all replicas have acknowledged one."""
+
+
+def facts(info: ContainerInfo) -> Facts:
+    """Returns the values that the container would report now."""
+    return Facts(info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used)
+
+
+def reported(info: ContainerInfo) -> Facts:
+    return Facts(
+        info.reported_put_timestamp,
+        info.reported_delete_timestamp,
+        info.reported_object_count,
+        info.reported_bytes_used,
+    )
+
+
+def needs_report(info: ContainerInfo) -> bool:
+    return facts(info) != reported(info)
+
+
+def is_in_doubt(info: ContainerInfo) -> bool:
+    return reported(info) == IN_DOUBT
+
+
+def is_acknowledged_by_all(successes: int, replicas: int) -> bool:
+    return successes >= replicas
+
+
+def is_acknowledged_by_majority(successes: int, replicas: int) -> bool:
+    """Returns whether a majority has the report, so that no quorum read can miss it."""
+    return successes * 2 > replicas

@@ -1,0 +1,101 @@
+"""Reports the counts of changed containers to their accounts, a few seconds after the change.
+
+A request that stores an object's row does not wait for the account. Each worker records the containers whose rows it
+stored, and reports them to all account replicas once per interval. When all replicas have acknowledged, the reported_*
+columns of the database are updated. If a report is lost, because a worker exited or an account server was down, these
+columns still differ, and the updater finds the container. No task runs while nothing changes.
+
+Like the updater, this module does not report a container on a handoff. It may be stale, and the account cannot tell
+older counts from newer ones.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Sequence
+
+from objstore.container.account_update import AccountUpdates
+from objstore.container.report_state import IN_DOUBT, facts, is_acknowledged_by_all, is_in_doubt, needs_report
+from objstore.container.shard_upkeep import ShardUpkeep
+from objstore.core.http.headers import title
+from objstore.core.names import BackendPath
+from objstore.db.container.broker import ContainerBroker
+from objstore.http.status import is_success
+from objstore.runtime import green
+from objstore.wire.account_update import OVERRIDE_DELETED
+from objstore.wire.update_targets import Target
+
+NOTED_MAX = 10_000
+"""The number of containers that are recorded between two rounds. The updater finds any further ones."""
+
+
+class Reports:
+    """The periodic reporter of one process.
+
+    nodes_of: Returns the servers of an account.
+    interval_s: The time between rounds; 0 disables reports.
+    is_handoff: Returns whether a drive is a handoff for a partition.
+    shards: Also reports the counts of a shard to its root.
+    """
+
+    def __init__(
+        self,
+        updates: AccountUpdates,
+        nodes_of: Callable[[str], Sequence[Target]],
+        *,
+        interval_s: float,
+        logger: logging.Logger,
+        is_handoff: Callable[[str, int], bool] = lambda device, partition: False,
+        shards: ShardUpkeep | None = None,
+    ) -> None:
+        self._shards = shards
+        self._is_handoff = is_handoff
+        self._updates = updates
+        self._nodes_of = nodes_of
+        self._interval_s = interval_s
+        self._logger = logger
+        self._noted: dict[str, tuple[BackendPath, ContainerBroker]] = {}
+        self._is_running = False
+
+    def note(self, path: BackendPath, broker: ContainerBroker) -> None:
+        """Records that a container's rows have changed. Never blocks."""
+        if not self._interval_s or len(self._noted) >= NOTED_MAX:
+            return
+        self._noted[broker.database.location.directory] = path, broker
+        if not self._is_running:
+            self._is_running = True
+            green.spawn(self._run)
+
+    def report(self, path: BackendPath, broker: ContainerBroker) -> bool:
+        """Reports one container if a report is due. Returns False if the updater has to repeat it."""
+        info = broker.info()
+        if not needs_report(info):
+            return True
+        assert path.account is not None
+        nodes = self._nodes_of(path.account)
+        statuses = self._updates.report(nodes, path, info, [(title(OVERRIDE_DELETED), "yes")])
+        successes = sum(status is not None and is_success(status) for status in statuses)
+        is_root_updated = self._shards is None or self._shards.report_counts(broker, info)
+        if not (is_root_updated and is_acknowledged_by_all(successes, len(nodes))):
+            if not is_in_doubt(info):
+                broker.reported(*IN_DOUBT)
+            return False
+        broker.reported(*facts(info))
+        return True
+
+    def _run(self) -> None:
+        try:
+            while self._noted:
+                green.sleep(self._interval_s)
+                noted, self._noted = self._noted, {}
+                for path, broker in noted.values():
+                    self._report_one(path, broker)
+        finally:
+            self._is_running = False
+
+    def _report_one(self, path: BackendPath, broker: ContainerBroker) -> None:
+        try:
+            if not self._is_handoff(path.device, int(path.partition)):
+                self.report(path, broker)
+        except Exception as error:  # One failure must not prevent the reports of the other containers.
+            self._logger.warning("container=%r error=%r: counts not reported to the account", path.name, error)

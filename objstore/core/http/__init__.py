@@ -1,0 +1,1 @@
+"""Pure rules of HTTP: header names, content negotiation, preconditions and byte ranges."""

@@ -1,0 +1,185 @@
+"""The auditor of account and container databases, which reads each database in full and quarantines corrupt ones.
+
+Each job audits one database. Counts and indexes that disagree with the rows are repaired in place. Any other damage
+that SQLite finds causes immediate quarantine, after which replication restores a good replica. account/passes/audit.py
+and container/passes/audit.py use this module.
+"""
+
+from __future__ import annotations
+
+import logging
+import sqlite3
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from objstore.config.settings import decimal, setting
+from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
+from objstore.daemon.interleave import interleaved
+from objstore.daemon.pace import Pace
+from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.recon import QUARANTINED_ITEMS
+from objstore.daemon.settings import LEISURELY, DaemonSettings, Rate
+from objstore.db import on_disk
+from objstore.db.connection import Busy
+from objstore.db.database import Database, Databases, MissingStat
+from objstore.db.location import Location
+from objstore.db.maintenance.audit import Finding, audit, miscount, recount, reindex
+from objstore.runtime import green
+from objstore.runtime.disk.devices import Devices
+from objstore.storage.files.quarantine import quarantined
+
+READING_SHARE = 0.25
+"""The largest fraction of time spent reading databases. A reader blocks the database's writers, so the auditor pauses
+after a large database."""
+
+
+@dataclass(frozen=True, slots=True)
+class AuditJob(Job):
+    """The audit of one database.
+
+    location: None if the drive cannot be read. `reason` then holds the error.
+    """
+
+    location: Location | None
+    reason: str = ""
+
+
+@dataclass(slots=True)
+class DatabaseAuditor:
+    """The Pass of the account auditor and the container auditor."""
+
+    name: str
+    databases: Databases
+    devices: Devices
+    logger: logging.Logger
+    pace: Pace = field(default_factory=lambda: Pace(READING_SHARE))
+    _set_aside: int = field(default=0, init=False)
+
+    def jobs(self, scope: Scope) -> Iterator[AuditJob]:
+        names = [name for name in self.devices.all_names() if scope.has_device(name)]
+        yield from interleaved(self._jobs_of(name, scope) for name in names)
+        # Count last, so that the number includes most of what this pass has quarantined.
+        self._set_aside = sum(map(self._quarantined_on, names))
+
+    def _quarantined_on(self, device: str) -> int:
+        try:
+            return quarantined(self.devices.path(device)).get(self.databases.kind.datadir, 0)
+        except (OSError, DeviceUnavailable):
+            return 0
+
+    def _jobs_of(self, device: str, scope: Scope) -> Iterator[AuditJob]:
+        datadir = self.databases.kind.datadir
+        try:
+            path = self.devices.path(device)
+            for partition in on_disk.partitions(path, datadir):
+                if scope.has_partition(partition):
+                    for location in on_disk.locations(path, datadir, partition):
+                        yield AuditJob(f"{device}/{datadir}/{partition}/{location.hash}", device, location)
+        except (OSError, DeviceUnavailable) as error:
+            yield AuditJob(f"{device}/{datadir}", device, None, str(error))
+
+    def run(self, job: AuditJob) -> Counts:
+        if job.location is None:
+            self.logger.error("device=%s problem=%r: cannot read the drive's databases", job.device, job.reason)
+            return {FAILURES: 1}
+        database = Database(self.databases, job.location)
+        try:
+            return self._audit(database)
+        except NotFound:
+            return {}
+        except Corrupt:  # The database has already been quarantined, and the error logged.
+            return {"quarantined": 1, FAILURES: 1}
+        except (DomainError, OSError, sqlite3.Error, Busy) as error:
+            self.logger.warning("job=%s problem=%s: not audited", job.key, error)
+            return {FAILURES: 1}
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        kind = self.databases.kind.server
+        return {
+            f"{kind}_auditor_pass_completed": report.elapsed_s,
+            f"{kind}_audits_since": report.started_s,
+            f"{kind}_audits_passed": report.counts.get("passed", 0),
+            f"{kind}_audits_failed": report.counts.get(FAILURES, 0),
+            QUARANTINED_ITEMS: self._set_aside,
+        }
+
+    def _audit(self, database: Database) -> Counts:
+        location = database.location
+        database.read(self._check_stat)  # This also merges pending rows and migrates old tables.
+        for path in database.files():
+            found = self._inspect(path, location)
+            if found.damage:
+                return self._repair(database, path, found.damage)
+            if found.miscount:
+                return self._recount(database, path, found.miscount)
+        return {"passed": 1}
+
+    def _inspect(self, path: str, location: Location) -> Finding:
+        green.sleep(self.pace.wait_s(green.monotonic()))
+        started = green.monotonic()
+        found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
+        # Time spent waiting for a hung drive is not load, so it must not lengthen the pause.
+        self.databases.threads.check(location.device_path)
+        ended = green.monotonic()
+        self.pace.charge(ended, ended - started)
+        return found
+
+    def _check_stat(self, connection: sqlite3.Connection) -> None:
+        if connection.execute(f"SELECT 1 FROM {self.databases.kind.stat_table}").fetchone() is None:
+            raise MissingStat
+
+    def _repair(self, database: Database, path: str, damage: str) -> Counts:
+        """Rebuilds damaged indexes from the rows, and quarantines the database if any damage remains."""
+        if path == database.current():
+            # An open handle may have cached old pages, but the state on disk is what matters.
+            database.look(self.databases.handles.forget, path)
+            left = database.write(lambda connection: reindex(connection, self.databases.kind))
+            if not left:
+                self.logger.error("path=%r reason=%r: rebuilt a damaged index", path, damage)
+                return {"reindexed": 1, FAILURES: 1}
+            damage = f"{damage}; {left}"
+        raise database.quarantine(path, damage)
+
+    def _recount(self, database: Database, path: str, reason: str) -> Counts:
+        datadir = database.location.datadir
+
+        def change(connection: sqlite3.Connection) -> str:
+            # Check again under the lock, because the file may have been replaced.
+            reason = miscount(connection, datadir)
+            if reason:
+                recount(connection, datadir)
+            return reason
+
+        if path != database.current():
+            return {FAILURES: 1}
+        if database.write(change):
+            self.logger.error("path=%r reason=%r: corrected wrong counts", path, reason)
+        return {"recounted": 1, FAILURES: 1}
+
+
+@dataclass(frozen=True)
+class AccountAuditorSettings(DaemonSettings):
+    """Checks account databases and quarantines corrupt ones."""
+
+    OF_ONE_MACHINE = LEISURELY
+
+    interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
+    accounts_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")
+
+    @property
+    def rate(self) -> Rate:
+        return Rate(self.accounts_per_second)
+
+
+@dataclass(frozen=True)
+class ContainerAuditorSettings(DaemonSettings):
+    """Checks container databases and quarantines corrupt ones."""
+
+    OF_ONE_MACHINE = LEISURELY
+
+    interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
+    containers_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")
+
+    @property
+    def rate(self) -> Rate:
+        return Rate(self.containers_per_second)

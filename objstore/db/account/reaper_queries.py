@@ -1,0 +1,87 @@
+"""The queries of the reapers: whether an account is deleted, and which containers it has.
+
+These functions only read. They block and open their own connections, because they run in a native thread, where the
+handles of Database may not be used. They do not see pending rows, which the next pass finds. See
+doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.db.account.broker import DELETED, AccountInfo, read_info
+from objstore.db.connection import Busy, connect, patiently
+from objstore.db.database import MissingStat
+from objstore.db.location import Location
+
+NAMES_AT_ONCE = 1000
+_NAMES = "SELECT name, object_count FROM container WHERE deleted = 0 AND name > ? ORDER BY name LIMIT ?"
+
+
+@dataclass(frozen=True, slots=True)
+class DeletedAccount:
+    account: str
+    since: Timestamp
+
+
+class Unreadable(Exception):
+    """A database cannot be read, temporarily or permanently. The auditor deals with permanent damage."""
+
+
+def deleted_account(location: Location) -> DeletedAccount | None:
+    """Returns the account if it is marked deleted, or None if it is missing or live. Raises UnreadableDatabase."""
+    info = _info(location)
+    if info is None or info.status != DELETED:
+        return None
+    try:
+        return DeletedAccount(info.account, Timestamp.parse(info.delete_timestamp))
+    except InvalidTimestamp as error:
+        raise Unreadable(f"{location.directory}: {error!r}") from error
+
+
+def live_account(location: Location) -> str | None:
+    """Returns the name of a live account, or None if it is missing or deleted. Raises UnreadableDatabase."""
+    info = _info(location)
+    return None if info is None or info.is_deleted else info.account
+
+
+def _info(location: Location) -> AccountInfo | None:
+    """Returns the stat row, or None if there is no database. Raises UnreadableDatabase."""
+    path = location.current()
+    if path is None:
+        return None
+    try:
+        with closing(patiently(lambda: connect(path), time.sleep)) as connection:
+            return patiently(lambda: read_info(connection), time.sleep)
+    except (sqlite3.Error, Busy, MissingStat) as error:
+        raise Unreadable(f"{path}: {error!r}") from error
+
+
+def containers_of(location: Location) -> Iterator[tuple[str, int]]:
+    """Yields the name and the last reported object count of each live container, reading one page at a time.
+
+    Raises UnreadableDatabase.
+    """
+    marker = ""
+    while True:
+        path = location.current()
+        if path is None:
+            return
+        try:
+            with closing(patiently(lambda: connect(path), time.sleep)) as connection:  # noqa: B023 - called at once
+                found = patiently(lambda: _names(connection, marker), time.sleep)  # noqa: B023
+        except (sqlite3.Error, Busy) as error:
+            raise Unreadable(f"{path}: {error}") from error
+        yield from found
+        if len(found) < NAMES_AT_ONCE:
+            return
+        marker = found[-1][0]
+
+
+def _names(connection: sqlite3.Connection, marker: str) -> list[tuple[str, int]]:
+    return [(name, count or 0) for name, count in connection.execute(_NAMES, (marker, NAMES_AT_ONCE))]

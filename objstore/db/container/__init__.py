@@ -1,0 +1,1 @@
+"""Container databases: their schema, their broker, shard ranges, misplaced rows and the state of container sync."""

@@ -1,0 +1,502 @@
+"""The broker of container databases, used by the container server and the container daemons.
+
+A container database holds the container's metadata, its timestamps, its shard ranges and one row for each object. See
+doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import uuid
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from objstore.core.errors import NotFound
+from objstore.core.listing import Selection
+from objstore.core.timestamp import Timestamp
+from objstore.db import listing_row
+from objstore.db import metadata as meta
+from objstore.db.container import schema, shards, sync_links
+from objstore.db.database import Database, MissingStat
+from objstore.db.kind import Kind
+from objstore.db.location import CONTAINERS, epoch_of
+from objstore.db.merge import ObjectRow, merge_objects
+from objstore.db.pending import records
+from objstore.db.rows import merge_object_rows
+from objstore.db.walk import rows_and_tombstones, walk
+from objstore.wire.shard_range import ShardRange
+
+KIND = Kind(
+    datadir=CONTAINERS,
+    server="container",
+    stat_table="container_info",
+    parse_row=records.object_row,
+    merge_rows=merge_object_rows,
+    needs_migration=schema.needs_migration,
+    migrate=schema.migrate,
+)
+
+UNSHARDED = "unsharded"
+SHARDING = "sharding"
+SHARDED = "sharded"
+COLLAPSED = "collapsed"
+
+SYNC_TO = "X-Container-Sync-To"
+_INFO = f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used FROM container_stat"
+_LIST = f"SELECT {listing_row.JSON} FROM object"
+_LIST_OF_PATH = f"SELECT name, {listing_row.JSON} FROM object"
+_LIST_TREE = f"SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {listing_row.JSON} END FROM object"
+"""Selects only the name of an object in a subdirectory, which saves reading its table row and building its JSON."""
+_ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
+_OF_POLICY = " AND storage_policy_index = ?"
+_HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
+
+
+class ContainerInfo(NamedTuple):
+    """The row of the container_stat view: the columns of container_info, and the counts of the container's policy."""
+
+    account: str
+    container: str
+    created_at: str
+    put_timestamp: str
+    delete_timestamp: str
+    reported_put_timestamp: str
+    reported_delete_timestamp: str
+    reported_object_count: int
+    reported_bytes_used: int
+    hash: str
+    id: str
+    status: str
+    status_changed_at: str
+    metadata: str
+    x_container_sync_point1: int
+    x_container_sync_point2: int
+    storage_policy_index: int
+    reconciler_sync_point: int
+    object_count: int
+    bytes_used: int
+
+    @property
+    def is_deleted(self) -> bool:
+        return not self.object_count and self.delete_timestamp > self.put_timestamp
+
+    @property
+    def is_revived(self) -> bool:
+        """Whether the container was deleted, and exists only because it has object rows."""
+        return bool(self.object_count) and self.delete_timestamp > self.put_timestamp
+
+    @property
+    def path(self) -> str:
+        """The path account/container, which is also the name of the container's own shard range."""
+        return f"{self.account}/{self.container}"
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyUsage:
+    object_count: int
+    bytes_used: int
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerState:
+    """A view of a container, for the response to a HEAD.
+
+    sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED.
+    layout: The result of shards.layout().
+    """
+
+    info: ContainerInfo
+    sharding: str
+    layout: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class PutResult:
+    """The result of a container PUT.
+
+    info: The stat row after the PUT.
+    is_created: The container did not exist, or was deleted.
+    is_mismatch: The request named a policy other than the container's (409).
+    is_stale: The container was deleted at or after the request's timestamp.
+    """
+
+    info: ContainerInfo
+    is_created: bool
+    is_mismatch: bool = False
+    is_stale: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteResult:
+    """The result of a container DELETE.
+
+    existed: The container was live before the request.
+    is_deleted: The container is not live now.
+    """
+
+    info: ContainerInfo
+    existed: bool
+    is_empty: bool
+
+    @property
+    def is_deleted(self) -> bool:
+        return self.info.is_deleted
+
+
+class ContainerBroker:
+    """The operations on one container's database."""
+
+    __slots__ = ("database",)
+
+    def __init__(self, database: Database) -> None:
+        self.database = database
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, ContainerBroker) and self.database == other.database
+
+    def __hash__(self) -> int:
+        return hash(self.database)
+
+    @property
+    def exists(self) -> bool:
+        return self.database.exists
+
+    def create(
+        self,
+        account: str,
+        container: str,
+        put_timestamp: Timestamp,
+        now: Timestamp,
+        policy_index: int,
+        items: meta.Metadata | None = None,
+    ) -> bool:
+        """Creates the database. Returns False if it already exists."""
+        new_id = f"{uuid.uuid4()}-{self.database.location.device}"
+
+        def fill(connection: sqlite3.Connection) -> None:
+            initialize(connection, account, container, put_timestamp, now, policy_index, new_id, items or {})
+
+        return self.database.create(fill)
+
+    def info(self, *, fresh: bool = True) -> ContainerInfo:
+        """Returns the container's stat row. Raises NotFound if there is no database."""
+        return self.state(fresh=fresh).info
+
+    def state(self, *, fresh: bool = True) -> ContainerState:
+        """Returns the state for the response to a HEAD. Raises NotFound if there is no database."""
+        files = self.database.files()
+        if not files:
+            raise NotFound(self.database.location.hash)
+        epoch = epoch_of(files[-1])
+        current = self.database.read(lambda connection: _read_state(connection, epoch), path=files[-1], fresh=fresh)
+        if len(files) == 1:
+            return current
+        # During sharding, the rows are still in the retiring database, and later changes are in the fresh one.
+        try:
+            old = self.database.read(read_info, path=files[0], fresh=False)
+        except NotFound:
+            if self.database.files() == files:
+                raise
+            return self.state(fresh=fresh)  # The sharder has just finished and removed the retiring database.
+        info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
+        return ContainerState(info, SHARDING, current.layout)
+
+    def listing(self, selection: Selection, policy_index: int) -> bytes:
+        """Returns one page of the rows of a policy, as a JSON list of objects and subdirectories.
+
+        During sharding, the page comes from the retiring database. Raises NotFound if there is no database.
+        """
+        files = self.database.files()
+        return self.database.read(
+            lambda connection: read_listing(connection, selection, policy_index), path=files[0] if files else None
+        )
+
+    def rows(self, selection: Selection, policy_index: int) -> list[ObjectRow]:
+        """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""
+
+        def read(connection: sqlite3.Connection) -> list[ObjectRow]:
+            found = rows_and_tombstones(connection, _ROWS, _OF_POLICY, (policy_index,), selection)
+            return [ObjectRow._make(row) for row in found]
+
+        retiring = self.database.files()[:-1]
+        found = self.database.read(read)
+        for path in retiring:
+            with suppress(NotFound):  # The sharder has just finished, so the shards have these rows.
+                found += self.database.read(read, path=path, fresh=False)
+        return sorted(merge_objects(found).values(), reverse=selection.reverse)[: selection.limit]
+
+    def shard_for_update(self, name: str) -> ShardRange | None:
+        """Returns the shard that stores the row of a name, or None if this container stores it."""
+        return self.database.read(lambda connection: shards.range_for_update(connection, name), fresh=False)
+
+    def shard_ranges(self, *, with_deleted: bool = False) -> tuple[list[ShardRange], ShardRange | None]:
+        """Returns the other shard ranges in order, and the container's own range if it is stored."""
+
+        def read(connection: sqlite3.Connection) -> tuple[list[ShardRange], ShardRange | None]:
+            return shards.read_ranges(connection, with_deleted=with_deleted), shards.own_range(connection)
+
+        return self.database.read(read, fresh=False)
+
+    def merge_shard_ranges(self, ranges: Sequence[ShardRange]) -> None:
+        """Merges reported shard ranges durably."""
+        self.database.write(lambda connection: shards.merge_ranges(connection, ranges))
+
+    def merge_shard_counts(self, ranges: Sequence[ShardRange]) -> None:
+        """Merges only the counts of reported shard ranges, durably."""
+        self.database.write(lambda connection: shards.merge_counts(connection, ranges))
+
+    def policies(self) -> dict[int, PolicyUsage]:
+        """Returns the counts of each policy. Rows of a policy other than the container's are misplaced."""
+        return self.database.read(read_policies)
+
+    def put(
+        self,
+        timestamp: Timestamp,
+        items: meta.Metadata,
+        check: Callable[[meta.Metadata], None],
+        policy_index: int | None,
+        default_index: int,
+    ) -> PutResult:
+        """Applies a container PUT to an existing database. A PUT that is not newer than a deletion changes nothing.
+
+        policy_index: The policy that the request names, if any.
+        default_index: The policy for a deleted container that is created again without a named policy.
+        """
+
+        def change(connection: sqlite3.Connection) -> PutResult:
+            before = read_totals(connection)
+            if before.is_deleted:
+                if before.delete_timestamp >= timestamp.internal:
+                    return PutResult(before, False, is_stale=True)
+                index = default_index if policy_index is None else policy_index
+                if shards.layout(connection):
+                    # Its shards outlive the deletion, and they keep the policy that they were created with.
+                    index = before.storage_policy_index
+                    if policy_index not in (None, index):
+                        return PutResult(before, False, is_mismatch=True)
+                set_policy(connection, before, index, timestamp.internal)
+                connection.execute("UPDATE container_info SET status_changed_at = ?", (timestamp.internal,))
+            elif policy_index is not None and policy_index != before.storage_policy_index:
+                return PutResult(before, False, is_mismatch=True)
+            raise_timestamp(connection, "put_timestamp", timestamp)
+            update_metadata(connection, before, items, check)
+            return PutResult(read_totals(connection), before.is_deleted)
+
+        return self.database.write(change)
+
+    def post(
+        self, timestamp: Timestamp | None, items: meta.Metadata, check: Callable[[meta.Metadata], None]
+    ) -> ContainerInfo:
+        """Merges metadata and returns the stat row from before the change. A deleted container is not changed.
+
+        timestamp: Also raises put_timestamp, unless it is None.
+        """
+
+        def change(connection: sqlite3.Connection) -> ContainerInfo:
+            before = read_totals(connection)
+            if not before.is_deleted:
+                if timestamp is not None:
+                    raise_timestamp(connection, "put_timestamp", timestamp)
+                update_metadata(connection, before, items, check)
+            return before
+
+        return self.database.write(change)
+
+    def delete(self, timestamp: Timestamp, *, is_final: bool = False) -> DeleteResult:
+        """Deletes an empty container. The result shows if it was kept because it has objects or a newer PUT.
+
+        is_final: A newer PUT counts as having created the container again, so metadata older than the deletion is
+        removed.
+        """
+        retiring = self.database.files()[:-1]
+        is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
+
+        def change(connection: sqlite3.Connection) -> DeleteResult:
+            before = read_totals(connection)
+            existed = not before.is_deleted
+            has_sharded_objects = shards.is_root(before) and shards.hold_objects(connection)
+            if has_sharded_objects or not (is_retiring_empty and is_empty(connection)):
+                return DeleteResult(before, existed, is_empty=False)
+            mark_deleted(connection, before, timestamp)
+            if is_final and before.put_timestamp > timestamp.internal:
+                update_metadata(
+                    connection, before, meta.blanked(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE)
+                )
+            return DeleteResult(read_info(connection), existed, is_empty=True)
+
+        return self.database.write(change)
+
+    def add(self, row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> None:
+        """Adds an object's row, and returns when it is durable. Raises NotFound if there is no database."""
+        self.database.append([records.object_record(row, content_type_time, meta_time)])
+
+    def add_many(self, rows: Sequence[ObjectRow]) -> None:
+        """Adds several rows like add(), with one sync for all of them."""
+        if rows:
+            self.database.append([records.object_record(row) for row in rows])
+        elif not self.exists:
+            self.database.append([])
+
+    def settle_sync_link(self) -> None:
+        """Updates the drive's directory of synced containers to match the current metadata (sync_links.py)."""
+        try:
+            metadata = self.info(fresh=False).metadata
+        except NotFound:
+            metadata = ""
+        sync_links.settle(self.database, metadata)
+
+    def reported(self, put: str, delete: str, object_count: int, bytes_used: int) -> None:
+        """Records the values that the account has acknowledged. The updater skips the container until they change."""
+
+        def change(connection: sqlite3.Connection) -> None:
+            connection.execute(
+                "UPDATE container_info SET reported_put_timestamp = ?, reported_delete_timestamp = ?, "
+                "reported_object_count = ?, reported_bytes_used = ?",
+                (put, delete, object_count, bytes_used),
+            )
+
+        self.database.write(change)
+
+
+def initialize(
+    connection: sqlite3.Connection,
+    account: str,
+    container: str,
+    put_timestamp: Timestamp,
+    now: Timestamp,
+    policy_index: int,
+    new_id: str,
+    items: meta.Metadata,
+) -> None:
+    """Creates the tables and the stat row of a new container."""
+    schema.create_tables(connection)
+    connection.execute(
+        "INSERT INTO container_info (account, container, created_at, id, put_timestamp, status_changed_at, "
+        "storage_policy_index, metadata) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+        (
+            account,
+            container,
+            now.internal,
+            new_id,
+            put_timestamp.internal,
+            put_timestamp.internal,
+            policy_index,
+            meta.text_of(items) if items else "",
+        ),
+    )
+    connection.execute("INSERT INTO policy_stat (storage_policy_index) VALUES (?)", (policy_index,))
+
+
+def read_info(connection: sqlite3.Connection) -> ContainerInfo:
+    """Returns the stat row. Raises MissingStat."""
+    row = connection.execute(_INFO).fetchone()
+    if row is None:
+        raise MissingStat
+    return ContainerInfo._make(row)
+
+
+def read_totals(connection: sqlite3.Connection) -> ContainerInfo:
+    """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
+    info = read_info(connection)
+    if not (shards.is_finished(connection) and shards.is_root(info)):
+        return info
+    object_count, bytes_used = shards.usage(connection)
+    return info._replace(object_count=object_count, bytes_used=bytes_used)
+
+
+def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int) -> bytes:
+    """Returns one page of the rows of a policy, as a JSON list."""
+    select, where = _LIST, _OF_POLICY
+    values: list[int | str] = [policy_index]
+    # To find subdirectories, walk() needs the name as a column of its own.
+    if selection.path is not None:
+        select = _LIST_OF_PATH
+    elif selection.delimiter:
+        select, values = _LIST_TREE, [len(selection.prefix) + 1, selection.delimiter]
+        if connection.execute(_HAS_OTHERS, (policy_index,)).fetchone():
+            values.append(policy_index)
+        else:
+            where = ""  # Without this condition, SQLite reads names from the index alone.
+    return listing_row.joined(walk(connection, select, where, tuple(values), selection))
+
+
+def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerState:
+    """Returns the state of a database whose file name has this epoch."""
+    layout = shards.layout(connection)
+    info = read_totals(connection) if layout else read_info(connection)
+    own = None if epoch is None else shards.own_range(connection)
+    if own is None or own.epoch != epoch:
+        return ContainerState(info, UNSHARDED, layout)
+    if not shards.read_ranges(connection):
+        return ContainerState(info, COLLAPSED)
+    object_count, bytes_used = shards.usage(connection)
+    return ContainerState(info._replace(object_count=object_count, bytes_used=bytes_used), SHARDED, layout)
+
+
+def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:
+    return {
+        index: PolicyUsage(*usage)
+        for index, *usage in connection.execute(
+            "SELECT storage_policy_index, object_count, bytes_used FROM policy_stat ORDER BY 1"
+        )
+    }
+
+
+def is_empty(connection: sqlite3.Connection) -> bool:
+    """Returns whether no policy has objects. Misplaced objects count, or they would be lost with the container."""
+    query = "SELECT 1 FROM policy_stat WHERE object_count > 0 LIMIT 1"
+    return connection.execute(query).fetchone() is None
+
+
+def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Timestamp) -> None:
+    """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
+    assert column in ("put_timestamp", "delete_timestamp")
+    connection.execute(
+        f"UPDATE container_info SET {column} = ? WHERE {column} < ?", (timestamp.internal, timestamp.internal)
+    )
+
+
+def mark_deleted(connection: sqlite3.Connection, info: ContainerInfo, timestamp: Timestamp) -> None:
+    """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
+    raise_timestamp(connection, "delete_timestamp", timestamp)
+    if info.put_timestamp < timestamp.internal:
+        blank = meta.blanked(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
+        connection.execute(
+            "UPDATE container_info SET metadata = ?, status_changed_at = max(status_changed_at, ?)",
+            (meta.text_of(blank), timestamp.internal),
+        )
+
+
+def set_policy(connection: sqlite3.Connection, info: ContainerInfo, index: int, changed_at: str) -> None:
+    """Changes the container's storage policy. The rows of the previous policy become misplaced."""
+    if index == info.storage_policy_index:
+        return
+    connection.execute(
+        "UPDATE container_info SET storage_policy_index = ?, status_changed_at = ?, reconciler_sync_point = -1",
+        (index, changed_at),
+    )
+    connection.execute("INSERT OR IGNORE INTO policy_stat (storage_policy_index) VALUES (?)", (index,))
+
+
+def update_metadata(
+    connection: sqlite3.Connection,
+    info: ContainerInfo,
+    items: meta.Metadata,
+    check: Callable[[meta.Metadata], None] = lambda metadata: None,
+) -> None:
+    """Merges items into the metadata. `check` receives the merged metadata and may raise to reject it."""
+    if not items:
+        return
+    current = meta.parse(info.metadata)
+    result = meta.merged(current, items)
+    check(result)
+    connection.execute("UPDATE container_info SET metadata = ?", (meta.text_of(result),))
+    restart_sync(connection, current, result)
+
+
+def restart_sync(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
+    """Restarts container sync at the first row if the target has changed, whether by a request or by replication."""
+    if after.get(SYNC_TO, [""])[0] != before.get(SYNC_TO, [""])[0]:
+        connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")

@@ -1,0 +1,208 @@
+"""The table of shard ranges (wire/shard_range.py), and the rules that merge two reports of one range.
+
+For each part of a range, the newer timestamp wins. Of two states with the same timestamp, the higher one wins.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import sqlite3
+from collections.abc import Iterable, Sequence
+from typing import Any
+from urllib.parse import unquote
+
+from objstore.core.timestamp import Timestamp
+from objstore.db import metadata as meta
+from objstore.db.container.schema import SHARD_COLUMNS
+from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, State
+
+STATS = frozenset({State.ACTIVE, State.SHARDING, State.SHRINKING})
+
+_ROOT_NAMES = ("X-Container-Sysmeta-Shard-Quoted-Root", "X-Container-Sysmeta-Shard-Root")
+_SELECT = f"SELECT {', '.join(SHARD_COLUMNS)} FROM shard_range"
+_INSERT = f"INSERT INTO shard_range ({', '.join(SHARD_COLUMNS)}) VALUES ({', '.join('?' * len(SHARD_COLUMNS))})"
+_OWN_NAME = "(SELECT account || '/' || container FROM container_info)"
+_IS_RECLAIMABLE = f"deleted = 1 AND timestamp < ? AND name != {_OWN_NAME}"
+
+
+def merge_shard(stored: ShardRange | None, incoming: ShardRange) -> ShardRange:
+    """Merges two reports of the range with one name."""
+    if stored is None or incoming.timestamp > stored.timestamp:
+        return incoming
+    if incoming.timestamp < stored.timestamp:
+        return stored
+    counts = incoming if incoming.meta_timestamp > stored.meta_timestamp else stored
+    state = incoming if _state_key(incoming) > _state_key(stored) else stored
+    result = stored._replace(
+        deleted=max(stored.deleted, incoming.deleted),
+        object_count=counts.object_count,
+        bytes_used=counts.bytes_used,
+        tombstones=counts.tombstones,
+        meta_timestamp=counts.meta_timestamp,
+        state=state.state,
+        state_timestamp=state.state_timestamp,
+        epoch=state.epoch,
+    )
+    # "reported" stays true only if the result is exactly what was reported to the root.
+    reported = [side.reported for side in (stored, incoming) if _reportable(side) == _reportable(result)]
+    return result._replace(reported=max(reported, default=0))
+
+
+def filled(ranges: Sequence[ShardRange], own: ShardRange | None, after: str, before: str) -> list[ShardRange]:
+    """Returns the ordered ranges, followed by the container's own range for any requested names beyond the last one."""
+    if own is None:
+        return list(ranges)
+    last = ranges[-1].upper if ranges else max(own.lower, after)
+    if ranges and not last:
+        return list(ranges)
+    end = min(filter(None, (own.upper, before)), default="")
+    if end and end <= last:
+        return list(ranges)
+    return [*ranges, own._replace(lower=last)]
+
+
+def is_root(info: Any) -> bool:
+    """Returns whether a container, given by its ContainerStat, is not a shard of another container."""
+    return bool(root_of(info) == info.path)
+
+
+def root_of(info: Any) -> str:
+    """Returns account/container of a shard's root, or the container's own path if it is not a shard."""
+    path: str = info.path
+    if "-Shard-" not in (info.metadata or ""):
+        return path
+    metadata = meta.parse(info.metadata)
+    for name in _ROOT_NAMES:
+        value = metadata.get(name, ["", ""])[0]
+        if value:
+            return unquote(value) if "Quoted" in name else value
+    return path
+
+
+# Tables
+
+
+def read_ranges(
+    connection: sqlite3.Connection, *, with_deleted: bool = False, with_own: bool = False
+) -> list[ShardRange]:
+    """Returns the ranges in order. The container's own range is included only if `with_own` is true."""
+    conditions = [] if with_deleted else ["deleted = 0"]
+    if not with_own:
+        conditions.append(f"name != {_OWN_NAME}")
+    where = f" WHERE {' AND '.join(conditions)}" if conditions else ""
+    found = [ShardRange._make(row) for row in connection.execute(_SELECT + where)]
+    return sorted(found, key=lambda item: item.order)
+
+
+def own_range(connection: sqlite3.Connection) -> ShardRange | None:
+    """Returns the container's own range, or None if it has never been stored."""
+    row = connection.execute(f"{_SELECT} WHERE name = {_OWN_NAME}").fetchone()
+    return None if row is None else ShardRange._make(row)
+
+
+def layout(connection: sqlite3.Connection) -> str:
+    """Returns a hash of the bounds and states of the shards, or "" if all rows belong in this database.
+
+    Replicas do not exchange rows once sharding has begun, so a quorum read compares this hash instead of their rows.
+    """
+    if connection.execute("SELECT 1 FROM shard_range LIMIT 1").fetchone() is None:
+        return ""
+    ranges, own = read_ranges(connection), own_range(connection)
+    is_moving_out = own is not None and own.state in MOVING_OUT
+    if not any(is_moving_out or item.state in IN_USE for item in ranges):
+        return ""
+    description = repr([(item.name, item.lower, item.upper, item.state) for item in ranges])
+    return hashlib.md5(description.encode(), usedforsecurity=False).hexdigest()
+
+
+def is_finished(connection: sqlite3.Connection) -> bool:
+    """Returns whether some replica has moved all its rows to the shards, whose counts are then the container's."""
+    own = own_range(connection)
+    # The own range is active again while the last shard is shrunk into its root.
+    if own is None or own.epoch is None or own.state not in (State.SHARDED, State.ACTIVE):
+        return False
+    return bool(read_ranges(connection))
+
+
+def hold_objects(connection: sqlite3.Connection) -> bool:
+    """Returns whether any shard held an object when it last reported."""
+    return any(item.object_count > 0 and item.state in IN_USE for item in read_ranges(connection))
+
+
+def awaits_rows(connection: sqlite3.Connection) -> bool:
+    """Returns whether this is a shard that may still receive older rows from the container that is being sharded."""
+    own = own_range(connection)
+    return own is not None and own.state in (State.CREATED, State.CLEAVED)
+
+
+def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | None:
+    """Returns the shard that receives the updates of a name, or None."""
+    row = connection.execute(
+        f"{_SELECT} WHERE deleted = 0 AND state IN ({','.join(str(int(state)) for state in UPDATING)}) "
+        f"AND lower < ? AND (upper = '' OR upper >= ?) AND name != {_OWN_NAME} "
+        "ORDER BY upper = '', upper, state, lower, name LIMIT 1",
+        (name, name),
+    ).fetchone()
+    return None if row is None else ShardRange._make(row)
+
+
+def usage(connection: sqlite3.Connection) -> tuple[int, int]:
+    """Returns the objects and bytes in the shards, as they last reported."""
+    row = connection.execute(
+        f"SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM shard_range WHERE deleted = 0 "
+        f"AND state IN ({','.join(str(int(state)) for state in STATS)}) AND name != {_OWN_NAME}"
+    ).fetchone()
+    return int(row[0]), int(row[1])
+
+
+def merge_ranges(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
+    """Merges reported ranges into the table.
+
+    The container's own range is never replaced by one without an epoch if it has an epoch, because that would undo a
+    sharding that has begun.
+    """
+    own = own_range(connection)
+    for item in incoming:
+        if own is not None and item.name == own.name and own.epoch and not item.epoch:
+            continue
+        rows = connection.execute(f"{_SELECT} WHERE name = ?", (item.name,)).fetchall()
+        stored = None
+        for row in rows:
+            stored = merge_shard(stored, ShardRange._make(row))
+        merged = merge_shard(stored, item)
+        if len(rows) == 1 and merged == stored:
+            continue
+        connection.execute("DELETE FROM shard_range WHERE name = ?", (item.name,))
+        connection.execute(_INSERT, merged)
+
+
+def merge_counts(connection: sqlite3.Connection, incoming: Iterable[ShardRange]) -> None:
+    """Merges only the counts of these ranges. A range that is not stored is ignored, so a report cannot revive it."""
+    stored = {item.name: item for item in read_ranges(connection)}
+    counted = [
+        stored[item.name]._replace(
+            object_count=item.object_count, bytes_used=item.bytes_used, meta_timestamp=item.meta_timestamp
+        )
+        for item in incoming
+        if item.name in stored
+    ]
+    merge_ranges(connection, counted)
+
+
+def has_reclaimable(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
+    """Returns whether reclaim() would remove a range."""
+    query = f"SELECT 1 FROM shard_range WHERE {_IS_RECLAIMABLE} LIMIT 1"
+    return connection.execute(query, (cutoff.internal,)).fetchone() is not None
+
+
+def reclaim(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
+    """Removes the ranges that were deleted before `cutoff`, except the container's own range."""
+    connection.execute(f"DELETE FROM shard_range WHERE {_IS_RECLAIMABLE}", (cutoff.internal,))
+
+
+def _state_key(item: ShardRange) -> tuple[str, int]:
+    return item.state_timestamp, item.state
+
+
+def _reportable(item: ShardRange) -> tuple[object, ...]:
+    return item.object_count, item.bytes_used, item.tombstones, item.state, item.epoch, item.deleted

@@ -1,0 +1,101 @@
+"""A directory of links to the containers that are synced to another cluster, which saves opening every database.
+
+    <device>/sync_containers/<partition>/<suffix>/<hash>/<hash>.db -> the container's database
+
+A link exists while both X-Container-Sync-To and X-Container-Sync-Key are set. Links are derived from the metadata and
+can always be recreated. The container server updates a link after every change of the container and after every
+exchange with a replica, so a link that is wrong after a crash or on a full drive is repaired within one replication
+pass. Links are relative, so they stay valid if the drive is mounted elsewhere. See doc/formats/names.md.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+
+from objstore.core.errors import DeviceUnavailable
+from objstore.core.hashing import suffix_of
+from objstore.db import metadata as meta
+from objstore.db.database import Database
+from objstore.db.location import CONTAINERS, Location
+from objstore.runtime.disk.fs import Fs
+
+SYNC_CONTAINERS = "sync_containers"
+
+_NAMES = frozenset({"x-container-sync-to", "x-container-sync-key"})
+_HINT = "x-container-sync-"
+
+
+def is_synced(metadata_text: str | None) -> bool:
+    """Returns whether a container needs a link, given the text of its metadata column."""
+    if not metadata_text or _HINT not in metadata_text.lower():
+        return False
+    return _NAMES <= {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}
+
+
+def link_path(location: Location) -> str:
+    """Returns the path of the link to a container's database."""
+    suffix = suffix_of(location.hash)
+    folder = f"{location.device_path}/{SYNC_CONTAINERS}/{location.partition}/{suffix}/{location.hash}"
+    return f"{folder}/{location.hash}.db"
+
+
+def settle(database: Database, metadata_text: str | None) -> None:
+    """Creates, corrects or removes the link of a database with this metadata.
+
+    A failure is only logged, because the change that required the link is already durable.
+    """
+    location = database.location
+    assert location.datadir == CONTAINERS
+    link = link_path(location)
+    try:
+        target = database.look(_target, location, link) if is_synced(metadata_text) else None
+        if target != database.look(_read, link):
+            database.shared.threads.run(location.device_path, _change, database.shared.fs, link, target)
+    except (OSError, DeviceUnavailable) as error:
+        database.shared.logger.warning(
+            "link=%r error=%s: the sync link could not be updated; the replicator will retry", link, error
+        )
+
+
+def linked(device_path: str) -> Iterator[Location]:
+    """Yields the containers that have a link, including those without a database, whose link update_link() removes."""
+    root = f"{device_path}/{SYNC_CONTAINERS}"
+    for partition in _directories(root):
+        for suffix in _directories(f"{root}/{partition}"):
+            for hash_hex in _directories(f"{root}/{partition}/{suffix}"):
+                location = Location(device_path, CONTAINERS, partition, hash_hex)
+                if _read(link_path(location)) is not None:
+                    yield location
+
+
+def _target(location: Location, link: str) -> str | None:
+    """Returns the current database file relative to the link, or None if there is no database."""
+    current = location.current()
+    return None if current is None else os.path.relpath(current, os.path.dirname(link))
+
+
+def _read(link: str) -> str | None:
+    try:
+        return os.readlink(link)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
+def _change(fs: Fs, link: str, target: str | None) -> None:
+    """Creates the link, or removes it if `target` is None. Runs in a native thread."""
+    folder = os.path.dirname(link)
+    if target is None:
+        fs.unlink(link)
+        fs.remove_directory(folder)
+        return
+    fs.make_directories(folder)
+    fs.replace_symlink(target, link)
+
+
+def _directories(path: str) -> list[str]:
+    try:
+        with os.scandir(path) as entries:
+            return sorted(entry.name for entry in entries if entry.is_dir(follow_symlinks=False))
+    except (FileNotFoundError, NotADirectoryError):
+        return []

@@ -1,0 +1,1 @@
+"""Work on whole database files: auditing, checking, inspecting, and reclaiming old tombstones."""

@@ -1,0 +1,151 @@
+"""Audit and repair of one database: checks that the file is intact and that its counts match its rows.
+
+All functions block and are meant for native threads.
+
+Triggers maintain the counts, so a difference indicates damage or a bug. The rows are authoritative, and recount()
+derives the counts from them. An index that does not match its table hides objects from listings. If the replication
+hash, which covers every row, proves that the table is complete, reindex() rebuilds the index.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from dataclasses import dataclass
+
+from objstore.db.account.schema import NO_HASH
+from objstore.db.connection import chexor, connect, is_corrupt, one_moment, patiently
+from objstore.db.kind import Kind
+from objstore.db.location import ACCOUNTS
+from objstore.db.maintenance.check import problem_in
+from objstore.db.merge import ContainerRow, ObjectRow
+
+Usage = dict[int, tuple[int, ...]]
+
+_COUNTED = {
+    True: (
+        "SELECT storage_policy_index, sum(1 - deleted), sum(object_count), sum(bytes_used) FROM container GROUP BY 1",
+        "SELECT storage_policy_index, container_count, object_count, bytes_used FROM policy_stat",
+        "INSERT INTO policy_stat (storage_policy_index, container_count, object_count, bytes_used) VALUES (?, ?, ?, ?)",
+    ),
+    False: (
+        "SELECT storage_policy_index, sum(1 - deleted), sum(size) FROM object GROUP BY 1",
+        "SELECT storage_policy_index, object_count, bytes_used FROM policy_stat",
+        "INSERT INTO policy_stat (storage_policy_index, object_count, bytes_used) VALUES (?, ?, ?)",
+    ),
+}
+_TOTALS = "SELECT container_count, object_count, bytes_used FROM account_stat"
+_HASHED = {
+    True: "SELECT name, put_timestamp || '-' || delete_timestamp || '-' || object_count || '-' || bytes_used "
+    "FROM container NOT INDEXED",
+    False: "SELECT name, created_at FROM object NOT INDEXED",
+}
+_DUPLICATES = (
+    "SELECT {columns} FROM {table} AS one NOT INDEXED WHERE EXISTS (SELECT 1 FROM {table} AS other "
+    "WHERE other.deleted IN (0, 1) AND other.name = one.name AND other.ROWID != one.ROWID) ORDER BY ROWID"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """The result of an audit. Both fields are empty if the database is healthy.
+
+    damage: The reason why the file has to be taken out of service.
+    miscount: A description of the counts that are wrong.
+    """
+
+    damage: str = ""
+    miscount: str = ""
+
+
+def audit(path: str, datadir: str) -> Finding:
+    """Reads and checks a whole database file.
+
+    Raises sqlite3.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
+    the moment.
+    """
+    try:
+        connection = patiently(lambda: connect(path), time.sleep)
+        try:
+            # Writers have to wait for each of these checks, so the checks run in separate transactions.
+            damage = patiently(lambda: problem_in(connection), time.sleep)
+            if damage:
+                return Finding(damage=damage)
+            return Finding(miscount=patiently(lambda: _miscount_now(connection, datadir), time.sleep))
+        finally:
+            connection.close()
+    except sqlite3.Error as error:
+        if is_corrupt(error):
+            return Finding(damage=str(error))
+        raise
+
+
+def _miscount_now(connection: sqlite3.Connection, datadir: str) -> str:
+    # Without one transaction, a row that arrives between the queries would look like a miscount.
+    with one_moment(connection):
+        return miscount(connection, datadir)
+
+
+def miscount(connection: sqlite3.Connection, datadir: str) -> str:
+    """Describes the first count that differs from the rows. Returns "" if all counts are correct."""
+    is_account = datadir == ACCOUNTS
+    rows, stats, _ = _COUNTED[is_account]
+    counted, stored = _usage(connection, rows), _usage(connection, stats)
+    for index in sorted(counted.keys() | stored.keys()):
+        zeros = (0,) * (3 if is_account else 2)
+        if counted.get(index, zeros) != stored.get(index, zeros):
+            return f"policy {index}: {stored.get(index)} kept, {counted.get(index)} counted"
+    if is_account:
+        kept = tuple(value or 0 for value in connection.execute(_TOTALS).fetchone() or ())
+        if kept != _total(counted):
+            return f"account: {kept} kept, {_total(counted)} counted"
+    return ""
+
+
+def recount(connection: sqlite3.Connection, datadir: str) -> None:
+    """Recomputes the counts from the rows, inside a transaction. A policy without rows keeps an entry of zeros."""
+    is_account = datadir == ACCOUNTS
+    rows, stats, insert = _COUNTED[is_account]
+    counted = _usage(connection, rows)
+    zeros = (0,) * (3 if is_account else 2)
+    kept = {index: zeros for index in _usage(connection, stats)} | counted
+    connection.execute("DELETE FROM policy_stat")
+    connection.executemany(insert, [(index, *usage) for index, usage in kept.items()])
+    if is_account:
+        connection.execute(
+            "UPDATE account_stat SET container_count = ?, object_count = ?, bytes_used = ?", _total(counted)
+        )
+
+
+def reindex(connection: sqlite3.Connection, kind: Kind) -> str:
+    """Rebuilds the indexes of a damaged file, inside a transaction. Returns the remaining problem, or ""."""
+    if _hash_of_rows(connection, kind) != connection.execute(f"SELECT hash FROM {kind.stat_table}").fetchone()[0]:
+        return "rows are missing"
+    connection.execute("REINDEX")
+    _merge_duplicates(connection, kind)
+    return problem_in(connection)
+
+
+def _hash_of_rows(connection: sqlite3.Connection, kind: Kind) -> str:
+    """Computes the replication hash that the triggers would have produced for the existing rows."""
+    found = NO_HASH
+    for name, text in connection.execute(_HASHED[kind.datadir == ACCOUNTS]):
+        found = chexor(found, name, text)
+    return found
+
+
+def _merge_duplicates(connection: sqlite3.Connection, kind: Kind) -> None:
+    """Merges rows with the same name. A duplicate is inserted when a damaged index hides the older row."""
+    table, row_type = ("container", ContainerRow) if kind.datadir == ACCOUNTS else ("object", ObjectRow)
+    query = _DUPLICATES.format(table=table, columns=", ".join(row_type._fields))
+    rows = [row_type(*row) for row in connection.execute(query)]
+    connection.executemany(f"DELETE FROM {table} WHERE deleted IN (0, 1) AND name = ?", [(row.name,) for row in rows])
+    kind.merge_rows(connection, rows)
+
+
+def _usage(connection: sqlite3.Connection, query: str) -> Usage:
+    return {index: tuple(value or 0 for value in usage) for index, *usage in connection.execute(query)}
+
+
+def _total(usage: Usage) -> tuple[int, ...]:
+    return tuple(sum(part) for part in zip(*usage.values(), strict=True)) or (0, 0, 0)

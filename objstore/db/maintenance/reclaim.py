@@ -1,0 +1,130 @@
+"""Removes old tombstones of rows, metadata and shard ranges, and the sync points of replicas that no longer exist.
+
+A deletion is kept as a row or as an empty value, so that it reaches every replica and overrides older data there. After
+reclaim_age, every replica has had time to receive it, and the replicator calls reclaim(). The age must be the same on
+all nodes. If one node reclaims a deletion that another never received, the deleted object reappears.
+
+An entry is reclaimed only because of its own timestamp. Rows are removed in pages, with one transaction for each page
+that has old rows. A database is therefore never locked for long, and is only read if there is nothing to remove. The
+next run continues the work of an interrupted one. See doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.db import metadata as meta
+from objstore.db.container import shards
+from objstore.db.database import Database
+from objstore.db.location import ACCOUNTS, CONTAINERS
+from objstore.db.sync_points import forget_sync_points, has_idle_sync_points
+
+PAGE_ROWS = 5000
+"""The number of tombstones that one read examines, and so the number that one transaction removes."""
+
+_STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
+_ROWS = {ACCOUNTS: ("container", "delete_timestamp"), CONTAINERS: ("object", "created_at")}
+
+
+@dataclass(frozen=True, slots=True)
+class Cutoffs:
+    """The ages at which entries are reclaimed.
+
+    deleted: Tombstones of rows and metadata are removed if they are older than this.
+    idle: Deleted shard ranges and idle sync points are removed if they are older than this.
+    """
+
+    deleted: Timestamp
+    idle: Timestamp
+
+    @classmethod
+    def of(cls, now: Timestamp, reclaim_age_s: float) -> Cutoffs:
+        """Computes the cutoffs at a given time. Raises ValueError for a negative age."""
+        if reclaim_age_s < 0:
+            raise ValueError(f"the reclaim age is {reclaim_age_s} s: expected 0 or more")
+        ticks = round(reclaim_age_s * TICKS_PER_SECOND)
+        return cls(Timestamp(max(now.ticks - ticks, 0)), Timestamp(max(now.ticks - 2 * ticks, 0)))
+
+
+@dataclass(frozen=True, slots=True)
+class _Page:
+    """The names after `after`, up to and including `last`. If `last` is None, the page extends to the end."""
+
+    after: str
+    last: str | None
+    has_old: bool
+
+
+def reclaim(database: Database, now: Timestamp, reclaim_age_s: float, *, page_rows: int = PAGE_ROWS) -> int:
+    """Removes the entries that are older than the reclaim age, and returns the number of removed rows.
+
+    This reads every tombstone, so it is too expensive for a request. Raises NotFound, Corrupt, LockTimeout or
+    InsufficientStorage, and ValueError for malformed metadata.
+    """
+    arguments: dict[str, Any] = {"datadir": database.location.datadir, "cutoffs": Cutoffs.of(now, reclaim_age_s)}
+    row_count, page = 0, _Page("", "", False)
+    if _keeps_tombstones(database):
+        page = _Page("", None, False)
+    while page.last is not None:
+        page = database.read(partial(_page, **arguments, after=page.last, rows=page_rows), fresh=False)
+        if page.has_old:
+            row_count += database.write(partial(_purge, **arguments, page=page))
+    if database.read(partial(_has_more, **arguments), fresh=False):
+        database.write(partial(_reclaim_more, **arguments))
+    return row_count
+
+
+def _keeps_tombstones(database: Database) -> bool:
+    """Returns True until sharding has finished: a tombstone may be all that hides a row of a retiring database."""
+    location = database.location
+    if location.datadir != CONTAINERS:
+        return False
+    return database.read(lambda connection: len(location.files()) > 1 or shards.awaits_rows(connection), fresh=False)
+
+
+def _page(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, after: str, rows: int) -> _Page:
+    """Reads the next page of tombstones by name. The rows of one name, one for each policy, belong to the same page."""
+    table, column = _ROWS[datadir]
+    found = connection.execute(
+        f"SELECT name, {column} < ? FROM {table} WHERE deleted = 1 AND name > ? ORDER BY name LIMIT ?",
+        (cutoffs.deleted.internal, after, rows),
+    ).fetchall()
+    last = found[-1][0] if len(found) == rows else None
+    return _Page(after, last, any(is_old for _, is_old in found))
+
+
+def _purge(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs, page: _Page) -> int:
+    table, column = _ROWS[datadir]
+    return connection.execute(
+        f"DELETE FROM {table} WHERE deleted = 1 AND name > ? AND (? IS NULL OR name <= ?) AND {column} < ?",
+        (page.after, page.last, page.last, cutoffs.deleted.internal),
+    ).rowcount
+
+
+def _has_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) -> bool:
+    """Returns whether there is metadata, a sync point or a shard range to reclaim."""
+    metadata = _metadata(connection, datadir)
+    return (
+        len(meta.reclaimed(metadata, cutoffs.deleted)) < len(metadata)
+        or has_idle_sync_points(connection, cutoffs.idle)
+        or (datadir == CONTAINERS and shards.has_reclaimable(connection, cutoffs.idle))
+    )
+
+
+def _reclaim_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs) -> None:
+    metadata = _metadata(connection, datadir)
+    kept = meta.reclaimed(metadata, cutoffs.deleted)
+    if len(kept) < len(metadata):
+        connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(kept),))
+    if datadir == CONTAINERS:
+        shards.reclaim(connection, cutoffs.idle)
+    forget_sync_points(connection, cutoffs.idle)
+
+
+def _metadata(connection: sqlite3.Connection, datadir: str) -> meta.Metadata:
+    row = connection.execute(f"SELECT metadata FROM {_STAT[datadir]}").fetchone()
+    return meta.parse(row[0]) if row is not None else {}

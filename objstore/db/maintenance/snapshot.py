@@ -1,0 +1,108 @@
+"""Reads a database file without modifying it, for objstore-container-info and objstore-account-info.
+
+Nothing is merged, migrated or quarantined, and columns that an older release lacked are absent from the result. Rows in
+the pending file are counted but not applied, so the figures are those of the database file. See
+doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import quote
+
+from objstore.db import metadata as meta
+from objstore.db.pending import records
+
+READ_TIMEOUT_S = 25.0
+Row = Mapping[str, object]
+_STAT = {"container": "container_stat", "account": "account_stat"}
+_PARSED = {"container": records.object_row, "account": records.container_row}
+
+
+class NotADatabase(Exception):
+    """The file cannot be read as an account or container database. The message gives the reason."""
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """The contents of a database file, without its object or container rows.
+
+    kind: "container" or "account".
+    stat: The columns of the stat row.
+    policies: The rows of policy_stat.
+    metadata: Maps each name to [value, timestamp], including removed items, whose value is ''.
+    shard_ranges: All shard ranges, including deleted ones.
+    incoming, outgoing: The sync points.
+    pending: The number of rows that wait to be merged.
+    """
+
+    kind: str
+    stat: Row
+    policies: tuple[Row, ...]
+    metadata: Mapping[str, list[str]]
+    shard_ranges: tuple[Row, ...]
+    incoming: tuple[Row, ...]
+    outgoing: tuple[Row, ...]
+    pending: int
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The account's name, followed by the container's if there is one."""
+        return tuple(str(self.stat[name]) for name in ("account", "container") if name in self.stat)
+
+
+def read_snapshot(path: Path) -> Snapshot:
+    """Reads a database file. Raises NotADatabase, or OSError if the file cannot be opened."""
+    with open(path, "rb"):
+        pass  # SQLite would report that it cannot open the file, but not why.
+    try:
+        connection = sqlite3.connect(f"file:{quote(str(path))}?mode=ro", uri=True, timeout=READ_TIMEOUT_S)
+        try:
+            connection.text_factory = lambda raw: raw.decode("utf-8", "surrogateescape")
+            connection.row_factory = lambda cursor, row: {
+                column[0]: value for column, value in zip(cursor.description, row, strict=True)
+            }
+            return _read(connection, path)
+        finally:
+            connection.close()
+    except (sqlite3.Error, ValueError) as error:
+        raise NotADatabase(f"not readable as an account's or container's .db file: {error}") from None
+
+
+def _read(connection: sqlite3.Connection, path: Path) -> Snapshot:
+    """Reads all tables. Raises NotADatabase, sqlite3.Error, or ValueError for malformed metadata."""
+    connection.execute("BEGIN")  # All tables are read from one snapshot.
+    tables = {row["name"] for row in connection.execute("SELECT name FROM sqlite_master")}
+    kind = next((kind for kind, table in _STAT.items() if table in tables), None)
+    if kind is None:
+        raise NotADatabase("it has neither a table of containers nor one of objects")
+
+    def rows(table: str) -> tuple[Row, ...]:
+        return tuple(connection.execute(f"SELECT * FROM {table}")) if table in tables else ()
+
+    stat = rows(_STAT[kind])
+    if not stat:
+        raise NotADatabase(f"{_STAT[kind]} has no row")
+    text = stat[0].get("metadata")
+    return Snapshot(
+        kind,
+        stat[0],
+        rows("policy_stat"),
+        meta.parse(str(text) if text else None),
+        rows("shard_range"),
+        rows("incoming_sync"),
+        rows("outgoing_sync"),
+        _pending_count(path, kind),
+    )
+
+
+def _pending_count(path: Path, kind: str) -> int:
+    """Counts the records in the pending file, for a database of any epoch. Does not take the lock or wait for
+    writers."""
+    found, skipped = records.parse(
+        records.read(str(path.with_name(f"{path.stem.partition('_')[0]}.db.pending"))), _PARSED[kind]
+    )
+    return len(found) + skipped

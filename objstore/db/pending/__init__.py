@@ -1,0 +1,1 @@
+"""The pending file, which makes rows durable before they are merged into their database."""

@@ -1,0 +1,265 @@
+"""Merges the timestamps, metadata, rows and whole files that another replica sends, for both kinds of database.
+
+The functions run inside a transaction (Database.write), or on a file that no other connection has opened yet. See
+doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import time
+import uuid
+from collections.abc import Callable
+from contextlib import closing
+from typing import Any, TypeVar
+
+from objstore.db import metadata as meta
+from objstore.db.account import broker
+from objstore.db.connection import connect, identity_of, patiently
+from objstore.db.container import broker as container
+from objstore.db.container import shards
+from objstore.db.database import Database, MissingStat
+from objstore.db.location import ACCOUNTS, CONTAINERS
+from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.replication.policy_conflict import Claim, winner
+from objstore.db.rows import merge_container_rows, merge_object_rows
+from objstore.db.sync_points import INCOMING, max_row, raise_sync_points, sync_point, sync_points
+from objstore.runtime.disk.fs import Fs
+from objstore.wire.replication.replicate_database import State
+
+_STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
+_ROWS = {ACCOUNTS: "container", CONTAINERS: "object"}
+_COPIED_AT_ONCE = 1000
+T = TypeVar("T")
+
+
+def take_over(connection: sqlite3.Connection, datadir: str, remote: State, now: str) -> None:
+    """Merges a remote replica's timestamps, metadata and policy. If its rows equal ours, raises its sync point."""
+    before = _info(connection, datadir)
+    _merge_timestamps(connection, datadir, remote, now)
+    known = meta.parse(before.metadata)
+    merged = meta.merged(known, remote.metadata)
+    if merged != known:
+        connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(merged),))
+        if datadir == CONTAINERS:
+            container.restart_sync(connection, known, merged)
+    if datadir == CONTAINERS:
+        _resolve_policy(connection, remote, now)
+    if before.hash == remote.hash:
+        raise_sync_points(connection, [(remote.id, remote.max_row)])
+
+
+def is_behind(connection: sqlite3.Connection, datadir: str, remote: State) -> bool:
+    """Returns whether merge_remote_state() would change anything. Replicas usually agree, and then nothing is
+    written."""
+    ours = _info(connection, datadir)
+    known = meta.parse(ours.metadata)
+    return (
+        remote.created_at < ours.created_at
+        or remote.put_timestamp > ours.put_timestamp
+        or remote.delete_timestamp > ours.delete_timestamp
+        or meta.merged(known, remote.metadata) != known
+        or (datadir == CONTAINERS and remote.policy_index not in (None, ours.storage_policy_index))
+        or (ours.hash == remote.hash and sync_point(connection, remote.id) < remote.max_row)
+    )
+
+
+def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_state: str) -> dict[str, Any]:
+    """Returns the local state as the response to a `sync` from the replica with the id `remote_id`."""
+    reply: dict[str, Any] = {
+        **_info(connection, datadir)._asdict(),
+        "max_row": max_row(connection, _ROWS[datadir]),
+        "point": sync_point(connection, remote_id),
+    }
+    if datadir == ACCOUNTS:
+        reply["count"] = reply.pop("container_count") or 0
+        del reply["status"]
+    else:
+        reply["count"] = reply.pop("object_count")
+        del reply["reconciler_sync_point"]
+        reply["db_state"] = db_state
+        reply["shard_max_row"] = max_row(connection, "shard_range")
+    return reply
+
+
+def renew(connection: sqlite3.Connection, datadir: str, device: str) -> None:
+    """Turns a copied file into a replica of its own: it gets a new id, and all of the sender's rows count as merged."""
+    stat = _STAT[datadir]
+    row = connection.execute(f"SELECT id FROM {stat}").fetchone()
+    if row is None:
+        raise MissingStat
+    raise_sync_points(connection, [(row[0], max_row(connection, _ROWS[datadir]))])
+    connection.execute(f"UPDATE {stat} SET id = ?", (f"{uuid.uuid4()}-{device}",))
+    if datadir == CONTAINERS:
+        connection.execute(
+            "UPDATE container_info SET reported_put_timestamp = '0', reported_delete_timestamp = '0', "
+            "reported_object_count = 0, reported_bytes_used = 0"
+        )
+
+
+def absorb(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, now: str, after: int) -> None:
+    """Merges another replica's file into this one. `other` is only read, and only its rows above ROWID `after`."""
+    theirs = _info(other, datadir)
+    points = sync_points(other, INCOMING)
+    remote = State(
+        max_row=-1,
+        hash="",
+        id=theirs.id,
+        created_at=theirs.created_at,
+        put_timestamp=theirs.put_timestamp,
+        delete_timestamp=theirs.delete_timestamp,
+        metadata=meta.parse(theirs.metadata),
+    )
+    _absorb_rows(connection, other, datadir, after)
+    _merge_timestamps(connection, datadir, remote, now)
+    ours = _info(connection, datadir)
+    merged = meta.merged(meta.parse(ours.metadata), remote.metadata)
+    connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(merged),))
+    raise_sync_points(connection, points)
+    if datadir == CONTAINERS:
+        shards.merge_ranges(connection, shards.read_ranges(other, with_deleted=True, with_own=True))
+        connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")
+
+
+def _absorb_rows(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, after: int) -> int:
+    """Merges the rows above `after` and returns the last ROWID. Reads in batches, so that writers never wait long."""
+    kind: type[ContainerRow] | type[ObjectRow] = ContainerRow if datadir == ACCOUNTS else ObjectRow
+    merge: Any = merge_container_rows if datadir == ACCOUNTS else merge_object_rows
+    query = f"SELECT ROWID, {', '.join(kind._fields)} FROM {_ROWS[datadir]} WHERE ROWID > ? ORDER BY ROWID LIMIT ?"
+    while rows := patiently(lambda: other.execute(query, (after, _COPIED_AT_ONCE)).fetchall(), time.sleep):  # noqa: B023
+        merge(connection, [kind._make(row[1:]) for row in rows])
+        after = rows[-1][0]
+    return after
+
+
+def install(database: Database, arrived: str, final_name: str | None) -> bool:
+    """Implements complete_rsync: a file that was copied to the drive's tmp/ becomes the database.
+
+    Returns False if the database already exists or the file is missing. The work runs in native threads, and is durable
+    on return.
+    """
+    location, fs = database.location, database.shared.fs
+    if database.exists or not database.look(os.path.isfile, arrived):
+        return False
+    target = f"{location.directory}/{final_name}" if final_name else location.new_path
+
+    def prepare() -> bool:
+        try:
+            _change_file(fs, arrived, lambda connection: renew(connection, location.datadir, location.device))
+        except sqlite3.OperationalError:
+            if os.path.exists(arrived):
+                raise
+            return False  # The drive was removed after the check above.
+        fs.make_directories(location.directory)
+        return True
+
+    def move() -> bool:
+        if location.current() is not None:
+            return False
+        fs.rename_durable(arrived, target)
+        return True
+
+    return database.shared.threads.run(location.device_path, prepare) and database.locked(move)
+
+
+def install_merged(database: Database, arrived: str, now: str) -> bool:
+    """Implements rsync_then_merge: merges the database into a file in tmp/, which then replaces the database.
+
+    Most rows are merged without the lock. Concurrent writers wait only while the rows that they added meanwhile are
+    merged.
+    """
+    location, fs = database.location, database.shared.fs
+    database.flush()
+    current = database.current()
+    if current is None or not database.look(os.path.isfile, arrived):
+        return False
+    identity = database.look(identity_of, current)
+
+    def prepare() -> int:
+        def change(connection: sqlite3.Connection) -> int:
+            renew(connection, location.datadir, location.device)
+            return _absorb_rows(connection, other, location.datadir, -1)
+
+        with closing(patiently(lambda: connect(current), time.sleep)) as other:
+            return _change_file(fs, arrived, change)
+
+    def replace() -> bool:
+        if location.current() != current or identity_of(current) != identity:
+            return False
+        with closing(patiently(lambda: connect(current), time.sleep)) as other:
+            _change_file(fs, arrived, lambda connection: absorb(connection, other, location.datadir, now, after))
+        fs.rename_durable(arrived, current)
+        return True
+
+    after = database.shared.threads.run(location.device_path, prepare)
+    return database.locked(replace)
+
+
+def _change_file(fs: Fs, path: str, change: Callable[[sqlite3.Connection], T]) -> T:
+    """Runs one transaction on a file that is not in use yet, and then syncs the file."""
+    connection = connect(path)
+    try:
+        # A peer's file may use another journal mode. With this one, the file alone is the whole database.
+        connection.execute("PRAGMA journal_mode = DELETE")
+        connection.execute("BEGIN IMMEDIATE")
+        value = change(connection)
+        connection.execute("COMMIT")
+    finally:
+        connection.close()
+    fd = os.open(path, os.O_RDONLY)
+    try:
+        fs.sync(fd)
+    finally:
+        os.close(fd)
+    return value
+
+
+def _info(connection: sqlite3.Connection, datadir: str) -> Any:
+    return broker.read_info(connection) if datadir == ACCOUNTS else container.read_info(connection)
+
+
+def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: State, now: str) -> None:
+    """Keeps the oldest creation and the newest PUT and DELETE, and records the time if the status changes as a
+    result."""
+    stat = _STAT[datadir]
+    was_deleted = _info(connection, datadir).is_deleted
+    connection.execute(
+        f"UPDATE {stat} SET created_at = min(created_at, ?), put_timestamp = max(put_timestamp, ?), "
+        "delete_timestamp = max(delete_timestamp, ?)",
+        (remote.created_at, remote.put_timestamp, remote.delete_timestamp),
+    )
+    if _info(connection, datadir).is_deleted != was_deleted:
+        connection.execute(f"UPDATE {stat} SET status_changed_at = ?", (now,))
+    if datadir == ACCOUNTS:
+        # Only a DELETE sets an account's delete timestamp. A replica that missed the DELETE is marked deleted here,
+        # even if it still has containers, so that its reaper does its share of the work.
+        connection.execute(
+            "UPDATE account_stat SET status = ?, status_changed_at = delete_timestamp "
+            "WHERE status != ? AND delete_timestamp > put_timestamp",
+            (broker.DELETED, broker.DELETED),
+        )
+
+
+def _resolve_policy(connection: sqlite3.Connection, remote: State, now: str) -> None:
+    if remote.policy_index is None or remote.status_changed_at is None:
+        return
+    info = container.read_info(connection)
+    if info.storage_policy_index == remote.policy_index:
+        return
+    ours = Claim(
+        info.storage_policy_index,
+        info.put_timestamp,
+        info.delete_timestamp,
+        info.status_changed_at,
+        info.object_count,
+    )
+    theirs = Claim(
+        remote.policy_index,
+        remote.put_timestamp,
+        remote.delete_timestamp,
+        remote.status_changed_at,
+        remote.object_count or 0,
+    )
+    if winner(ours, theirs) is theirs:
+        container.set_policy(connection, info, remote.policy_index, now)

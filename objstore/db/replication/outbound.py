@@ -1,0 +1,142 @@
+"""The data that a replica sends to the others: its state, its rows in order of ROWID, and its sync points.
+
+This is the counterpart of inbound.py, which merges that data. All functions run inside Database.read, except
+snapshot(), which copies the whole file for sending. See doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.db.account import broker
+from objstore.db.connection import connect, one_moment, patiently
+from objstore.db.container import broker as container
+from objstore.db.location import ACCOUNTS
+from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.sync_points import OUTGOING, max_row, sync_point, sync_points
+
+_TABLES = {True: ("container", ContainerRow._fields), False: ("object", ObjectRow._fields)}
+
+
+@dataclass(frozen=True, slots=True)
+class LocalState:
+    """A consistent view of a database. Timestamps and metadata are in their stored form.
+
+    container: None for an account.
+    policy_index: 0 for an account.
+    is_deleted: The database has no live rows, and its deletion is newer than its last PUT.
+    status: The status of an account.
+    followed: The argument of merge_syncs. A replica that has all of our rows also has those that we merged from others.
+    shard_max_row: -1 for an account, and for a container that has never had a shard range.
+    """
+
+    account: str
+    container: str | None
+    id: str
+    hash: str
+    max_row: int
+    created_at: str
+    put_timestamp: str
+    delete_timestamp: str
+    status_changed_at: str
+    metadata: str
+    count: int
+    policy_index: int
+    is_deleted: bool
+    status: str
+    followed: tuple[tuple[str, int], ...]
+    shard_max_row: int
+
+    @property
+    def names(self) -> tuple[str, str | None]:
+        return self.account, self.container
+
+    @property
+    def fingerprint(self) -> tuple[object, ...]:
+        """A value that changes whenever there is something new to replicate."""
+        stat = (self.put_timestamp, self.delete_timestamp, self.metadata, self.policy_index, self.status)
+        return self.id, self.hash, self.max_row, self.shard_max_row, stat
+
+    def sync_arguments(self, with_policy: bool) -> list[Any]:
+        """Returns the arguments of the `sync` operation. `with_policy` is for containers if there are several
+        policies."""
+        arguments: list[Any] = [
+            self.max_row,
+            self.hash,
+            self.id,
+            self.created_at,
+            self.put_timestamp,
+            self.delete_timestamp,
+            self.metadata,
+        ]
+        return [*arguments, self.status_changed_at, self.count, self.policy_index] if with_policy else arguments
+
+
+def local_state(connection: sqlite3.Connection, datadir: str) -> LocalState:
+    """Reads the state of a database in one transaction. Raises database.MissingStat."""
+    with one_moment(connection):
+        return _state(connection, datadir == ACCOUNTS)
+
+
+def _state(connection: sqlite3.Connection, is_account: bool) -> LocalState:
+    info: Any = broker.read_info(connection) if is_account else container.read_totals(connection)
+    return LocalState(
+        account=info.account,
+        container=None if is_account else info.container,
+        id=info.id,
+        hash=info.hash,
+        max_row=max_row(connection, _TABLES[is_account][0]),
+        created_at=info.created_at,
+        put_timestamp=info.put_timestamp,
+        delete_timestamp=info.delete_timestamp,
+        status_changed_at=info.status_changed_at,
+        metadata=info.metadata or "",
+        count=(info.container_count if is_account else info.object_count) or 0,
+        policy_index=0 if is_account else info.storage_policy_index,
+        is_deleted=info.is_deleted,
+        status=info.status or "",
+        followed=tuple((str(remote_id), int(point)) for remote_id, point in sync_points(connection)),
+        shard_max_row=-1 if is_account else max_row(connection, "shard_range"),
+    )
+
+
+def rows_after(connection: sqlite3.Connection, datadir: str, row_id: int, count: int) -> list[dict[str, Any]]:
+    """Returns up to `count` rows above `row_id` in order of ROWID, in the form that merge_items carries."""
+    table, columns = _TABLES[datadir == ACCOUNTS]
+    names = ("ROWID", *columns)
+    found = connection.execute(
+        f"SELECT {', '.join(names)} FROM {table} WHERE ROWID > ? ORDER BY ROWID LIMIT ?", (row_id, count)
+    )
+    return [dict(zip(names, row, strict=True)) for row in found]
+
+
+def has_rows(connection: sqlite3.Connection, datadir: str) -> bool:
+    """Returns whether the database has any row, including tombstones."""
+    table, _ = _TABLES[datadir == ACCOUNTS]
+    return connection.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
+
+
+def pushed(connection: sqlite3.Connection, remote_id: str) -> int:
+    """Returns the highest ROWID that is known to have been pushed to a replica, or -1."""
+    return sync_point(connection, remote_id, OUTGOING)
+
+
+def snapshot(source: str, target: str) -> None:
+    """Copies a consistent snapshot of a database, page by page, to a new file. Blocks, and runs in a native thread.
+
+    SQLite makes the copy, because closing any other descriptor of the file would release this process's locks on it.
+    Raises sqlite3.Error, Busy or OSError.
+    """
+    reader = patiently(lambda: connect(source), time.sleep)
+    try:
+        writer = connect(target, create=True)
+        try:
+            writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
+            patiently(lambda: reader.backup(writer), time.sleep)
+        finally:
+            writer.close()
+    finally:
+        reader.close()

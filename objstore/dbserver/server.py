@@ -1,0 +1,219 @@
+"""The databases of one kind on this node, and the request handling that account and container servers share.
+
+Each server's service holds one DatabaseServer, which is created once per process, after the fork.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from objstore.config.cluster import Cluster
+from objstore.consistency import leases
+from objstore.consistency.leases import Leases
+from objstore.consistency.sync_state import Votes
+from objstore.core.hashing import HashSecrets
+from objstore.core.http.headers import LATER, is_true
+from objstore.core.limits import Limits
+from objstore.core.names import BackendPath
+from objstore.core.policy import Policies
+from objstore.core.timestamp import Timestamp
+from objstore.db import metadata as meta
+from objstore.db.database import Database, Databases
+from objstore.db.kind import Kind
+from objstore.dbserver.settings import DatabaseServerSettings
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.guarded_devices import GuardedDevices
+from objstore.wire.consistency.lease import ABSENT_S, HOLDER, LEASE_S, holder_of, leased
+from objstore.wire.consistency.times import DIGEST, NO_DATABASE, NO_VOTE, TIMES, WANTS_DIGEST, Digest, naming
+from objstore.wire.container_change import is_closed
+
+
+@dataclass(frozen=True, slots=True)
+class DatabaseNode:
+    settings: DatabaseServerSettings
+    secrets: HashSecrets
+    policies: Policies
+    limits: Limits
+    devices: GuardedDevices
+    databases: Databases
+    clock: Clock
+    leases: Leases
+    votes: Votes
+    ring: ReloadingRing
+
+    @classmethod
+    def of(
+        cls, kind: Kind, settings: DatabaseServerSettings, cluster: Cluster, clock: Clock, logger: logging.Logger
+    ) -> DatabaseNode:
+        ring = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
+        ring.find()  # Loaded now, so that a later replacement is noticed.
+        return cls(
+            settings=settings,
+            secrets=cluster.secrets,
+            policies=cluster.policies,
+            limits=cluster.limits,
+            devices=GuardedDevices(settings.devices, settings.mount_check),
+            databases=Databases(kind, logger),
+            clock=clock,
+            leases=leases.create(),
+            votes=Votes(settings.devices, settings.recon_cache_path, kind.datadir, clock),
+            ring=ring,
+        )
+
+    def database(self, path: BackendPath, *names: str) -> Database:
+        """Returns the database of these names, on the drive and partition of a path. Raises DeviceUnavailable."""
+        return self.databases.at(self.devices.path(path.device), path.partition, self.secrets.hash_path(*names))
+
+    def check_room(self, path: BackendPath) -> None:
+        """Raises InsufficientStorage if the drive has too little free space for writes, or DeviceUnavailable."""
+        self._check_reserve(path.device, self.devices.path(path.device))
+
+    def check_room_for(self, database: Database) -> None:
+        """Checks the free space of a database's drive, which is already known to be available."""
+        self._check_reserve(database.location.device, database.location.device_path)
+
+    def _check_reserve(self, device: str, device_path: str) -> None:
+        check, reserve = self.devices.check_reserve, self.settings.fallocate_reserve
+        if self.devices.is_in_memory(device):
+            check(device_path, 0, reserve)
+        else:
+            self.databases.threads.read_short(device_path, check, device_path, 0, reserve)
+
+    def is_auto_created(self, account: str) -> bool:
+        return account.startswith(self.settings.auto_create_account_prefix)
+
+    def app(
+        self, handlers: Mapping[str, Handler], replicate: Handler, own_handlers: Mapping[str, Handler] | None = None
+    ) -> BackendApp:
+        """Builds the server's WSGI application.
+
+        handlers: The handlers by request method.
+        replicate: The handler of REPLICATE.
+        own_handlers: See BackendApp.
+        """
+        return BackendApp(
+            self.databases.kind.server,
+            {
+                method: self._with_sync_state(method, self._with_leases(method, handler))
+                for method, handler in handlers.items()
+            },
+            {"REPLICATE": replicate},
+            own_handlers={
+                method: self._with_sync_state(method, self._with_leases(method, handler))
+                for method, handler in (own_handlers or {}).items()
+            },
+            replication_server=self.settings.replication_server,
+            logger=self.databases.logger,
+        )
+
+    def _with_sync_state(self, method: str, handler: Handler) -> Handler:
+        """Wraps a handler so that it reports whether this replica is in sync, and the primaries
+        (wire/consistency/times.py).
+
+        Only a proxy that forms quorums requests these headers.
+        """
+        if method not in ("GET", "HEAD", "PUT", "POST", "DELETE", TIMES):
+            return handler
+
+        def respond(request: Request) -> Response:
+            is_requested = is_true(request.header(WANTS_DIGEST)) or request.header(HOLDER) is not None
+            if method != TIMES and not is_requested:
+                return handler(request)
+            path = request.backend_path(3, 4)
+            # This is checked before the read. A replica that finishes its backfill in between must not vouch for data
+            # that was read earlier.
+            is_in_sync = self.databases.threads.read_short(
+                self.devices.path(path.device), self.votes.has, path.device, path.partition
+            )
+            response = handler(request)
+            if not is_in_sync:
+                response.headers |= NO_VOTE
+            response.headers |= self._primaries(path)
+            return response
+
+        return respond
+
+    def _primaries(self, path: BackendPath) -> dict[str, str]:
+        if path.account is None:
+            return {}
+        named = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
+        return naming(named) if named else {}
+
+    def _with_leases(self, method: str, handler: Handler) -> Handler:
+        """Wraps a handler so that it grants and reports leases (wire/consistency/lease.py) to callers that identify
+        themselves."""
+        if method not in ("HEAD", TIMES, "PUT", "POST", "DELETE"):
+            return handler
+
+        def respond(request: Request) -> Response:
+            lessee = holder_of(request.header(HOLDER))
+            if lessee is None:
+                return handler(request)
+            if method in ("HEAD", TIMES):
+                shorten = self.leases.grant(request.path, lessee, LEASE_S)
+                response = handler(request)
+                if response.status == HTTPStatus.NOT_FOUND:
+                    shorten(ABSENT_S)
+                elif is_closed(response.headers):
+                    shorten(0.0)
+                return response
+            response = handler(request)
+            response.headers |= leased(self.leases.left_s(request.path, lessee, LEASE_S))
+            return response
+
+        return respond
+
+
+class Info(Protocol):
+    """The fields that the stat rows of accounts and containers have in common."""
+
+    @property
+    def put_timestamp(self) -> str: ...
+
+    @property
+    def delete_timestamp(self) -> str: ...
+
+    @property
+    def metadata(self) -> str: ...
+
+    @property
+    def hash(self) -> str: ...
+
+    @property
+    def is_deleted(self) -> bool: ...
+
+
+def digest_of(info: Info) -> str:
+    """Returns a digest of a database (wire/consistency/times.py). Replicas with equal digests look the same to
+    clients."""
+    stored = sorted(meta.parse(info.metadata).items()) if info.metadata else []
+    # Removed items are left out, because each replica reclaims them at a different time.
+    items = [(name, entry) for name, entry in stored if entry[0] != ""]
+    state = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)).encode("utf-8", "surrogateescape")
+    return str(Digest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
+
+
+def digest_headers(request: Request, info: Info | None) -> dict[str, str]:
+    """Returns the digest header if the request asks for it. `info` is None if there is no database."""
+    if not is_true(request.header(WANTS_DIGEST)):
+        return {}
+    return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info)}
+
+
+def later_headers(timestamp: Timestamp, info: Info, names: Iterable[str] = ()) -> dict[str, str]:
+    """Returns the LATER header (core/http/headers.py) if the database has a newer timestamp than the request.
+
+    names: The metadata names that the request sets.
+    """
+    stored = meta.parse(info.metadata) if names else {}
+    newest = max(info.put_timestamp, info.delete_timestamp, *(stored[name][1] for name in names if name in stored))
+    return {LATER: newest} if newest > timestamp.internal else {}

@@ -1,0 +1,79 @@
+"""Opens TCP connections to peers, by address or by name."""
+
+from __future__ import annotations
+
+import _socket
+import errno
+import os
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from objstore.http.client.errors import ConnectFailed, ConnectTimedOut
+from objstore.http.transport.stream import PlainStream, prepare
+from objstore.runtime.green import TimedOut, monotonic
+from objstore.runtime.net.listen import shown
+from objstore.runtime.net.resolver import SocketAddress, addresses_of, in_turn
+
+S = TypeVar("S")
+Begin = Callable[[PlainStream, float], S]
+"""Takes a new connection and a deadline, and sets up something on it, such as a TLS session. If it raises
+ConnectFailed, it has closed the connection."""
+
+
+def connected(host: str, port: int, timeout_s: float) -> PlainStream:
+    """Opens a TCP connection to an IP address or a name. Raises ConnectFailed.
+
+    The addresses of a name are tried one after another, and timeout_s covers all of them.
+    """
+    return connect_and(_no_setup, host, port, timeout_s)
+
+
+def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
+    """Opens a connection and returns the result of `begin`. If `begin` fails, the next address is tried as well."""
+    deadline = monotonic() + timeout_s
+    try:
+        addresses = addresses_of(host, port, timeout_s)
+    except TimedOut:
+        raise ConnectFailed(f"{host}: the name was not resolved within {timeout_s:g} s") from None
+    except OSError as error:
+        raise ConnectFailed(f"{host}: {error.strerror or error}") from None
+    return connect_to_any(addresses, begin, shown((host, port)), deadline)
+
+
+def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
+    """Works like connect_and() on a list of addresses. If all fail, it raises the last one's ConnectFailed.
+
+    peer: The name of the peer in error messages.
+    """
+    for address, attempt_deadline in in_turn(addresses, deadline):
+        try:
+            return begin(_connected_to(address, peer, attempt_deadline), attempt_deadline)
+        except ConnectFailed:
+            if address is addresses[-1]:
+                raise
+    raise AssertionError("a name has at least one address")
+
+
+def _no_setup(plain: PlainStream, _: float) -> PlainStream:
+    return plain
+
+
+def _connected_to(to: SocketAddress, peer: str, deadline: float) -> PlainStream:
+    timeout_s = deadline - monotonic()
+    raw = _socket.socket(to.family, _socket.SOCK_STREAM)
+    prepare(raw)
+    code = raw.connect_ex(to.address)
+    stream = PlainStream(raw)
+    try:
+        if code == errno.EINPROGRESS:
+            stream.wait_writable(deadline)
+            code = stream.error_code()
+        if code:
+            raise ConnectFailed(f"{peer}: {os.strerror(code)}")
+    except TimedOut:
+        stream.close()
+        raise ConnectTimedOut(f"{peer}: no connection within {timeout_s:.2g} s") from None
+    except BaseException:
+        stream.close()
+        raise
+    return stream

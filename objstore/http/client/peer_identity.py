@@ -1,0 +1,188 @@
+"""The caller's side of cluster identity (wire/identity.py): a response from the wrong server never counts.
+
+A current server checks the target header of each request itself. A server of the previous release ignores that header,
+so the caller probes the server behind a new connection, at most once per RECHECK_S and address. A pooled connection
+needs no further check, because it cannot move to another server.
+
+The probe runs before the first request. If it times out, the request is sent and the probe is repeated when the
+response arrives; a frozen server therefore does not delay requests to the other replicas for long.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+import math
+import os
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from objstore.core.hashing import HashSecrets
+from objstore.http.client.errors import PeerError, WrongServer
+from objstore.http.status import HTTPStatus
+from objstore.runtime.net.listen import Address, shown
+from objstore.wire.consistency.times import CONSISTENCY
+from objstore.wire.identity import CLUSTER, REFUSED, cluster_id, target_header
+
+RECHECK_S = 2.0
+"""How long the result of a probe applies to new connections."""
+BEFORE_REQUEST_S = 0.25
+"""Timeout of each request of a probe that delays a request."""
+AFTER_RESPONSE_S = 2.0
+"""Timeout of each request of a probe to a server that has just responded."""
+BACK_OFF_S = 30.0
+"""For how long requests are not delayed again after a probe of their server has failed."""
+LOG_EVERY_S = 60.0
+NEXT_STEP = "stop that server or give it another address, then start the one that the rings expect there"
+
+_log = logging.getLogger("objstore.peers")
+
+
+class ProbeResponse(NamedTuple):
+    """The response to a probe. headers has lower-case names."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+
+Send = Callable[[str, str], ProbeResponse]
+"""Takes a method and a path, sends that request and returns the response. Raises PeerError."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterIdentity:
+    """The cluster of this process. swift_dir: the directory of its swift.conf and rings."""
+
+    cluster: str
+    swift_dir: Path
+
+    @classmethod
+    def of(cls, secrets: HashSecrets, swift_dir: Path) -> ClusterIdentity:
+        return cls(cluster_id(secrets), swift_dir)
+
+    def header(self, address: Address) -> tuple[str, str]:
+        return target_header(self.cluster, shown(address))
+
+    def probe(self, send: Send) -> str:
+        """Returns why a server is the wrong one, or "" if it is the right one or cannot be identified.
+
+        A server of the previous release is foreign only if its swift.conf and all of its rings differ from ours,
+        because either difference alone is normal during maintenance. Swift's files are copied by hand, so they prove
+        nothing.
+
+        send must add header() to its requests. Raises PeerError.
+        """
+        headers = send("OPTIONS", "/").headers
+        if REFUSED in headers:
+            return headers[REFUSED]
+        if CLUSTER in headers or CONSISTENCY not in headers:
+            return ""
+        if self._differ(send, "swiftconfmd5", "swift.conf") and self._differ(send, "ringmd5", "*.ring.gz"):
+            return "the server belongs to another cluster (its swift.conf and all of its rings differ from ours)"
+        return ""
+
+    def _differ(self, send: Send, report: str, pattern: str) -> bool:
+        """Returns whether both sides have such files and no file is the same on both."""
+        theirs = _reported_digests(send("GET", f"/recon/{report}"))
+        try:
+            ours = {
+                (path.name, hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest())
+                for path in self.swift_dir.glob(pattern)
+            }
+        except OSError:
+            return False
+        return bool(ours and theirs) and ours.isdisjoint(theirs)
+
+
+_current: ContextVar[ClusterIdentity | None] = ContextVar("cluster identity", default=None)
+current_identity = _current.get
+
+
+@contextmanager
+def calling_as(identity: ClusterIdentity) -> Iterator[None]:
+    """Connection pools that are created inside the block keep this identity for their lifetime."""
+    token = _current.set(identity)
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
+class Peer:
+    """Verifies the identity of the server at one address, for one pool. Each request to it carries `header`."""
+
+    def __init__(
+        self,
+        identity: ClusterIdentity,
+        address: Address,
+        sender: Callable[[float], Send],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """sender takes a timeout and returns the function that sends the requests of a probe."""
+        self.header = identity.header(address)
+        self._identity = identity
+        self._name = shown(address)
+        self._sender = sender
+        self._clock = clock
+        self._problem = ""
+        self._probed_s = self._no_delay_until_s = self._logged_s = -math.inf
+
+    def check_before_request(self) -> bool:
+        """Checks a new connection. False means that check_after_response() must follow. Raises WrongServer."""
+        now_s = self._clock()
+        if now_s - self._probed_s >= RECHECK_S and now_s >= self._no_delay_until_s:
+            # Set first, so that concurrent connections do not start probes of their own.
+            self._no_delay_until_s = now_s + BACK_OFF_S
+            self._probe(BEFORE_REQUEST_S)
+        self._raise_if_wrong()
+        return self._clock() - self._probed_s < RECHECK_S
+
+    def check_after_response(self) -> bool:
+        """Completes the check. False means that the server is still unidentified and the connection must not be reused.
+
+        Raises WrongServer.
+        """
+        is_known = self._clock() - self._probed_s < RECHECK_S or self._probe(AFTER_RESPONSE_S)
+        self._raise_if_wrong()
+        return is_known
+
+    def refusal(self, reason: str) -> WrongServer:
+        """Returns the error for a wrong server, and logs it at most once per LOG_EVERY_S."""
+        if self._clock() - self._logged_s >= LOG_EVERY_S:
+            self._logged_s = self._clock()
+            _log.error("peer=%s reason=%r: this server is not used; %s", self._name, reason, NEXT_STEP)
+        return WrongServer(f"{self._name}: {reason}")
+
+    def _probe(self, timeout_s: float) -> bool:
+        """Returns whether the server responded. If it did not, a server that was wrong stays so until the next
+        probe."""
+        try:
+            self._problem = self._identity.probe(self._sender(timeout_s))
+        except PeerError:
+            if self._problem:
+                self._probed_s, self._no_delay_until_s = self._clock(), -math.inf
+            return False
+        self._probed_s, self._no_delay_until_s = self._clock(), -math.inf
+        return True
+
+    def _raise_if_wrong(self) -> None:
+        if self._problem:
+            raise self.refusal(self._problem)
+
+
+def _reported_digests(response: ProbeResponse) -> set[tuple[str, str]]:
+    """Returns (file name, MD5) for each entry of a recon report, or an empty set for any other response."""
+    try:
+        report = json.loads(response.body) if response.status == HTTPStatus.OK else None
+    except (ValueError, RecursionError):
+        return set()
+    if not isinstance(report, dict):
+        return set()
+    return {(os.path.basename(path), digest) for path, digest in report.items() if isinstance(digest, str)}

@@ -1,0 +1,224 @@
+"""TIMES requests over the line protocol (http/protocol/lines.py). All reads share one connection to each server.
+
+A request uses HTTP if that connection does not exist yet or the server lacks the protocol. It is also repeated over
+HTTP if the connection breaks before the response. After a server has left a request without a response, the connection
+gets no further requests, because after a network partition the kernel's retransmissions could stall it for minutes.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+
+from objstore.http.client.connection import Address, Connection, Watched
+from objstore.http.client.errors import BadResponse, PeerBroken, PeerError
+from objstore.http.protocol.head import ResponseHead
+from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineScanner
+from objstore.http.transport.stream import PeerStream
+from objstore.runtime import green
+from objstore.runtime.concurrency.watch import Signal, wait_any_readable
+from objstore.runtime.green import monotonic
+from objstore.wire.consistency.times import PROTOCOL, TIMES, parse_answer, question_line
+
+IDLE_S = 20.0
+"""The idle timeout of a connection, which is shorter than the servers' keep-alive timeout."""
+RETRY_S = 600.0
+"""The delay before another upgrade attempt to a server that lacks the protocol."""
+AGAIN_S = 1.0
+"""The delay before another upgrade attempt to a server that was unreachable."""
+_UNRESPONSIVE_S = 0.1
+"""A request that is abandoned sooner than this does not count against its connection."""
+_RECEIVE_BYTES = 65536
+
+
+class TimesLines:
+    """The shared connections of one pool."""
+
+    def __init__(self, connect: Callable[[str, int, float], Connection]) -> None:
+        self._connect = connect
+        self._lines: dict[Address, _Line] = {}
+        self._opening: dict[Address, green.Task] = {}
+        self._not_before_s: dict[Address, float] = {}
+
+    def call(self, address: Address, timeout_s: float) -> TimesCall | None:
+        """Returns a call for one request, or None if the request must use HTTP.
+
+        timeout_s: The timeout for a new connection, which is opened in the background.
+        """
+        line = self._lines.get(address)
+        if line is not None:
+            return TimesCall(line)
+        if address not in self._opening and self._not_before_s.get(address, 0.0) <= monotonic():
+            self._opening[address] = green.spawn(self._open, address, timeout_s)
+        return None
+
+    def _open(self, address: Address, timeout_s: float) -> None:
+        pause_s = AGAIN_S
+        try:
+            stream = self._upgrade(address, timeout_s)
+            if stream is not None:
+                self._lines[address] = _Line(stream, partial(self._forget, address))
+                return
+            pause_s = RETRY_S
+        except PeerError:
+            pass  # The request over HTTP will fail as well, and its caller reports the error.
+        finally:
+            del self._opening[address]
+        self._not_before_s[address] = monotonic() + pause_s
+
+    def _upgrade(self, address: Address, timeout_s: float) -> PeerStream | None:
+        connection = self._connect(*address, timeout_s)
+        try:
+            return connection.change_over(TIMES, PROTOCOL, timeout_s)
+        except BaseException:
+            connection.close()
+            raise
+
+    def _forget(self, address: Address, line: _Line) -> None:
+        if self._lines.get(address) is line:
+            del self._lines[address]
+
+    def close(self) -> None:
+        for task in list(self._opening.values()):
+            task.kill()
+        for line in list(self._lines.values()):
+            line.close()
+
+
+class _Line:
+    """One shared connection. The hub calls switch() and throw()."""
+
+    __slots__ = ("_stream", "_forget", "_scanner", "_pending", "_received_s", "_is_retired", "is_closed")
+
+    def __init__(self, stream: PeerStream, forget: Callable[[_Line], None]) -> None:
+        """forget is called when the connection must get no further requests."""
+        self._stream = stream
+        self._forget = forget
+        self._scanner = LineScanner()
+        self._pending: deque[TimesCall] = deque()
+        self._received_s = monotonic()
+        self._is_retired = False
+        self.is_closed = False
+        self._listen()
+
+    def ask(self, call: TimesCall, request_line: str) -> None:
+        """Sends a request line. Raises PeerBroken."""
+        data = f"{request_line}\n".encode("ascii")
+        if len(data) > LINE_BYTES_AT_MOST:
+            raise PeerBroken("the request is too long for the line protocol")
+        try:
+            is_sent = not self.is_closed and self._stream.try_send(data) == len(data)
+        except OSError:
+            is_sent = False
+        if not is_sent:
+            # A server that leaves megabytes of requests unread is not going to respond.
+            self.close()
+            raise PeerBroken("the shared connection is closed")
+        self._pending.append(call)
+
+    def give_up(self, call: TimesCall) -> None:
+        """Abandons a call, and retires the connection if the server has been unresponsive."""
+        if monotonic() - max(self._received_s, call.asked_s) >= _UNRESPONSIVE_S:
+            self._is_retired = True
+            self._forget(self)
+
+    def switch(self) -> None:
+        """Reads the available responses and completes their calls."""
+        try:
+            while (data := self._stream.try_recv(_RECEIVE_BYTES)) is not None:
+                if not data:
+                    self.close()
+                    return
+                self._received_s = monotonic()
+                for line in self._scanner.feed(data):
+                    self._pending.popleft().complete(line)
+        except (OSError, LineError, IndexError):
+            self.close()
+            return
+        self._listen()
+
+    def throw(self, _: BaseException) -> None:
+        """Handles the idle timeout."""
+        if self._pending and not self._is_retired:
+            self._listen()
+        else:
+            self.close()
+
+    def _listen(self) -> None:
+        if not self.is_closed:
+            self._stream.watch.when_readable(self, monotonic() + IDLE_S)
+
+    def close(self) -> None:
+        if self.is_closed:
+            return
+        self.is_closed = True
+        self._forget(self)
+        self._stream.watch.forget_reader()
+        self._stream.close()
+        pending, self._pending = self._pending, deque()
+        for call in pending:
+            # The calls are completed from the hub, because the closing green thread may have to continue.
+            green.call_after(0, partial(call.complete, None))
+
+
+class TimesCall:
+    """One request, with the interface of a PeerConnection (http/client/connection.py)."""
+
+    __slots__ = ("asked_s", "watch", "_line", "_response_line", "_is_complete")
+
+    is_reused = True
+    has_answer_begun = False
+
+    def __init__(self, line: _Line) -> None:
+        self.watch = Signal()
+        self.asked_s = 0.0
+        self._line = line
+        self._response_line: str | None = None
+        self._is_complete = False
+
+    def send_request(
+        self, method: str, target: str, headers: Iterable[tuple[str, str]], body: bytes = b"", *, timeout_s: float
+    ) -> None:
+        assert method == TIMES
+        self.asked_s = monotonic()
+        self._line.ask(self, question_line(target, headers))
+
+    def complete(self, answer: str | None) -> None:
+        """Delivers the response line, or None if there will be none. It runs in the hub."""
+        self._response_line = answer
+        self._is_complete = True
+        self.watch.tell()
+
+    @property
+    def is_quiet(self) -> bool:
+        return self.watch.is_quiet
+
+    def try_read_head(self) -> ResponseHead | None:
+        # A fruitless wait leaves a stale edge, which would end the next wait at once.
+        self.watch.is_readable = False
+        if not self._is_complete:
+            return None
+        if self._response_line is None:
+            raise PeerBroken("closed before it responded")
+        try:
+            status, headers = parse_answer(self._response_line)
+        except ValueError as error:
+            raise BadResponse(str(error)) from None
+        return ResponseHead(status, "", headers, 0, False, True)
+
+    def wait_for_head(self, deadline_s: float, others: Sequence[Watched] = ()) -> bool:
+        return wait_any_readable([self.watch, *[other.watch for other in others]], deadline_s)
+
+    def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
+        return b""
+
+    def release(self) -> None:
+        """Does nothing, because other calls continue to use the connection."""
+
+    def close(self) -> None:
+        if not self._is_complete:
+            self._is_complete = True
+            self._line.give_up(self)
+
+    abort = close

@@ -1,0 +1,72 @@
+"""The WSGI boundary of a storage server, which dispatches on the method, maps errors to responses and serves OPTIONS.
+
+The account, container and object servers are each a table of handlers in a BackendApp. See doc/formats/servers.md.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Mapping
+
+from objstore import __version__
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, StartResponse
+from objstore.http.wsgi.errors import error_response
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
+
+Handler = Callable[[Request], Response]
+
+
+class BackendApp:
+    """A WSGI application that dispatches requests to handlers.
+
+    handlers: The handler of each method.
+    replication_handlers: The handlers of REPLICATE and similar methods.
+    replication_server: True serves only the replication handlers and OPTIONS, False hides them, and None serves all.
+    """
+
+    def __init__(
+        self,
+        server_type: str,
+        handlers: Mapping[str, Handler],
+        replication_handlers: Mapping[str, Handler],
+        *,
+        own_handlers: Mapping[str, Handler] | None = None,
+        replication_server: bool | None = None,
+        logger: logging.Logger,
+    ) -> None:
+        """own_handlers serves the methods that Swift does not have. The Allow header omits them."""
+        self._handlers: dict[str, Handler] = {}
+        if replication_server is not True:
+            self._handlers.update(handlers)
+        if replication_server is not False:
+            self._handlers.update(replication_handlers)
+        self._handlers["OPTIONS"] = self._options
+        self._allow = ", ".join(sorted(self._handlers))
+        if own_handlers and replication_server is not True:
+            self._handlers.update(own_handlers)
+        self._server = f"{server_type}-server/{__version__}"
+        self._logger = logger
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        request = Request(environ)
+        return self.respond(request)(environ, start_response)
+
+    def respond(self, request: Request) -> Response:
+        handler = self._handlers.get(request.method)
+        if handler is None:
+            return plain(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": self._allow})
+        try:
+            return handler(request)
+        except Exception as error:  # The request boundary.
+            response = error_response(error)
+            if response is not None:
+                return response
+            self._logger.exception("method=%s path=%r: unexpected error", request.method, request.path)
+            return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; see the server's log for details")
+
+    def _options(self, request: Request) -> Response:
+        own = {CONSISTENCY: STRONG} if TIMES in self._handlers else {}
+        return plain(HTTPStatus.OK, headers={"allow": self._allow, "server": self._server, **own})

@@ -1,0 +1,305 @@
+"""The keys, types and services that filters and the proxy share through the WSGI environ.
+
+Middleware never imports the proxy. It uses the service protocols that are defined here. The docstring of each key gives
+the type and meaning of its value. A key that concerns only one feature may be defined in that feature's module.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
+from objstore.core.names import ClientPath, client_path
+from objstore.http.body import TransferBody
+
+Environ = dict[str, Any]
+StartResponse = Callable[..., Any]
+WSGIApp = Callable[[Environ, StartResponse], Iterable[bytes]]
+
+TRANSACTION_ID = "objstore.trans_id"
+AUTHORIZE = "objstore.authorize"
+"""An Authorize callback. An auth filter sets it, and the proxy or a filter calls it once the container's ACL is
+known."""
+AUTHORIZE_OVERRIDE = "objstore.authorize_override"
+"""True if an earlier filter has authorized this request, as for temporary URLs and internal requests."""
+OWNER = "objstore.owner"
+"""True if the user owns the account and may see and set its privileged headers."""
+GROUND = "objstore.ground"
+"""The AccessReason why an auth filter or the container's access settings allowed this request. After a refusal it is
+present if a rule forbids the request, and absent if merely no rule allows it."""
+RESELLER = "objstore.reseller"
+"""True if the user administers every account and may see a container's internal state."""
+BEGAN_S = "objstore.began_s"
+"""The arrival time of the client request that this subrequest is part of, in seconds since 1970; otherwise absent. A
+token that was valid then is valid for all parts, however long they take."""
+ACL = "objstore.acl"
+"""The text of the applicable ACL, or None. It is set just before AUTHORIZE is called."""
+INFO = "objstore.info"
+"""The InfoService. It is set before the first filter of a pipeline runs (config.loader.load_app)."""
+DELETIONS = "objstore.deletions"
+"""The DeletionService. It is set before the first filter runs."""
+BUCKET_NAMES = "objstore.bucket_names"
+"""The BucketNames service. It is set before the first filter runs, and is absent in a daemon."""
+SMALL_OBJECTS = "objstore.small_objects"
+"""The SmallObjectService. It is set before the first filter runs, in the pipelines that may use it."""
+CACHE = "objstore.cache"
+"""The CacheService. It is absent if no cache filter is configured."""
+TEMP_URL_PREFIX = "objstore.temp_url_prefix"
+"""The name prefix of the temporary URL that authorized this request. The URL covers all names with that prefix in the
+same container."""
+SYNCED = "objstore.synced"
+"""True if the request is container sync from another cluster, which has its own timestamps and no user. The system
+still checks the segments of a manifest. A static symlink is accepted unchecked, because every read checks it."""
+SOURCE = "objstore.source"
+"""A short name of the filter that made this subrequest. It is None for a client's own request."""
+FINISH = "objstore.finish"
+"""A list of Finish callbacks, which the server calls when the response has been sent or has failed."""
+PATH = "objstore.path"
+"""The cached result of client_path_of(), as (PATH_INFO, ClientPath | None). It is valid until PATH_INFO changes."""
+CONTENT_TYPE_PARAMETERS = "objstore.content_type_parameters"
+"""Parameters that the proxy adds to an object's content type for a filter, such as `;swift_bytes=5`. Clients may not
+send them."""
+UPLOAD_FOOTERS = "objstore.upload_footers"
+"""The UploadFooters of an object PUT whose body a filter processes in transit. It is usually absent."""
+BEFORE_COMMIT = "objstore.before_commit"
+"""The BeforeCommit callback of an object PUT. It is usually absent."""
+CONDITION = "objstore.condition"
+"""A BeforeCommit callback with the precondition of an object PUT, POST or DELETE, which must still hold when the write
+takes effect. It may be called several times and has no side effects. It is usually absent."""
+SETTLES = "objstore.settles"
+"""True if a filter will refuse a conditional write based on this object read. In-doubt conditional writes are then
+resolved first (proxy/consistency/in_doubt_writes.py)."""
+NEVER_EXPIRES = "objstore.never_expires"
+"""True if X-Delete-At and X-Delete-After of this object PUT are validated but not stored. A filter keeps them."""
+META_VALUE_LENGTH = "objstore.meta_value_length"
+"""The maximum length of an object's metadata values in this request, if it differs from the cluster's limit."""
+HIDDEN = "objstore.hidden"
+"""A HiddenTarget, if the request's target is in the bucket's hidden container of uploads. It is usually absent."""
+SEGMENTS = "objstore.segments"
+"""The KnownSegments of the manifest that this PUT stores. It is absent if the client sends the manifest."""
+KEYRING = "objstore.keyring"
+"""The Keyring that a keymaster provides to the encryption filter behind it (middleware/encryption/keyring.py)."""
+S3_REQUEST = "objstore.s3_request"
+"""The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
+rules (middleware/objects/versioning/s3_objects.py)."""
+OPERATION = "objstore.operation"
+"""The Operation that the request was before a filter rewrote it (authz/request_parser.py). It is usually absent."""
+COPY_SOURCE = "objstore.copy_source"
+"""The source of the copy that this PUT stores, as the value of the condition key s3:x-amz-copy-source."""
+COPIES_TAGS = "objstore.copies_tags"
+"""Present if this GET reads the source of a copy that inherits the source's tags."""
+REGION = "objstore.region"
+"""The store's S3 region. It is absent in a pipeline without the S3 API."""
+TAKES_ROWS = "objstore.takes_rows"
+"""True if the caller accepts a ListingRows as the body of a listing that a filter builds or changes."""
+SESSION = "objstore.session"
+"""The CredentialSession, if the request is signed with temporary credentials."""
+IS_S3 = "objstore.is_s3"
+"""Present from the moment that the request is recognized as an S3 request, whatever its outcome."""
+DELETE_MARKER = "x-backend-delete-marker"
+"""A response header for S3 subrequests. It is `true` if the request found, created or removed a delete marker."""
+NOTE = "objstore.note"
+"""An EnvironRecorder that receives this exchange's statistics. It is cheaper than a FINISH callback, and optional."""
+SCRIPTS = "objstore.scripts"
+"""The CorsService. It is present for requests from an origin that the cluster allows to use its accounts."""
+CLIENT_HOST = "objstore.client_host"
+"""The Host header that the client sent, if a filter has replaced it."""
+REMOTE_USER = "REMOTE_USER"
+RAW_TARGET = "objstore.raw_target"
+"""The request target exactly as it was received, as a WSGI string."""
+
+
+@dataclass(slots=True)
+class Outcome:
+    """The statistics of a finished exchange. Times are in seconds, and sizes count the bytes of the bodies."""
+
+    status: int
+    bytes_received: int
+    bytes_sent: int
+    elapsed_s: float
+    first_byte_s: float
+    is_complete: bool
+    """False if the connection broke or the body failed before the whole response was sent."""
+
+
+Finish = Callable[[Outcome], None]
+Ended = tuple[str, str, bool, int, int, float, float | None, float]
+"""The raw record of a finished exchange: the method, followed by the arguments of outcome_of()."""
+Note = Callable[[Ended], None]
+NoteOf = Callable[[Environ, Ended], None]
+
+
+def outcome_of(
+    status: str, is_complete: bool, received: int, sent: int, began: float, first: float | None, ended: float
+) -> Outcome:
+    """Computes the outcome of an exchange from its raw record.
+
+    status: The status line without the version, or "" if none was sent.
+    began: When the request's head arrived.
+    first: When the first byte of the response was sent, or None if it never was.
+    """
+    code = status[:3]
+    first_byte_s = (ended if first is None else first) - began
+    return Outcome(int(code) if code.isdigit() else 0, received, sent, ended - began, first_byte_s, is_complete)
+
+
+class InfoService(Protocol):
+    """The proxy's information about accounts, containers and objects. Results come from the cache while it is valid."""
+
+    def account(self, environ: Environ, account: str, *, fresh: bool = False) -> AccountInfo: ...
+
+    def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
+        """Returns information about a container.
+
+        fresh: Bypass the cache. A container's contents change without invalidating the cached entry.
+        """
+
+    def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        """Returns the current version of an object as a quorum of its replicas reports it, never from the cache."""
+
+
+class DeletionService(Protocol):
+    """The interface through which middleware adds to the expirer's queue."""
+
+    def delete_later(self, environ: Environ, account: str, container: str, objects: Sequence[str]) -> bool:
+        """Queues the objects, in their current state, for deletion. This method performs no authorization.
+
+        Returns whether a quorum of the queue's replicas has every entry.
+        """
+
+
+class BucketNames(Protocol):
+    """The cluster-wide table of bucket names, which maps each to a Swift account. A deleted container's name is
+    free."""
+
+    def owner(self, environ: Environ, bucket: str) -> str | None:
+        """Returns the account that owns a name, or None if no owner is known. The result can be a few seconds old."""
+
+    def claim(self, environ: Environ, bucket: str, account: str) -> str | None:
+        """Claims a name for an account and returns its owner, which may be a different account.
+
+        Returns None if too few servers respond.
+        """
+
+    def release(self, bucket: str, account: str) -> None:
+        """Releases the name of a deleted bucket."""
+
+
+@dataclass(frozen=True, slots=True)
+class Hidden:
+    """Redirects a request to the bucket's hidden container of uploads (core/uploads.py).
+
+    Authorization and quotas are still those of the bucket or object in the request's path.
+
+    name: The object in the hidden container, or "" for that container itself.
+    takes_parts: Whether the DELETE of an upload also deletes its parts, unless an object needs them.
+    """
+
+    name: str
+    takes_parts: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class KnownSegment:
+    """A manifest segment whose properties are already known, so that it needs no HEAD request.
+
+    name: /container/object, as text.
+    etag, size: For a nested manifest, those of the joined content.
+    last_modified: In the format of listings.
+    """
+
+    name: str
+    etag: str
+    size: int
+    last_modified: str = ""
+    is_manifest: bool = False
+
+
+class SmallObject(Protocol):
+    """An object whose ETag and size the caller already knows.
+
+    path: /version/account/container/object, as a WSGI string.
+    etag: Without quotes.
+    """
+
+    @property
+    def path(self) -> str: ...
+
+    @property
+    def etag(self) -> str: ...
+
+    @property
+    def size(self) -> int: ...
+
+
+class SmallObjectService(Protocol):
+    """Reads many small objects at a lower cost than one GET each."""
+
+    most: int
+    """The maximum number of objects in one call."""
+    most_bytes: int
+    """The maximum size of one object."""
+
+    def collect(
+        self, environ: Environ, objects: Sequence[SmallObject], *, source: str
+    ) -> Sequence[bytes | memoryview | TransferBody | None]:
+        """Returns the body of each object, or None for an object that the caller must fetch by GET instead.
+
+        A body is returned only if the client may read the object, its ETag and size are as expected, and it is neither
+        a symlink nor a manifest. Bodies that are still arriving must be consumed in order and must all be closed. They
+        raise BodyInterrupted if they end early.
+        """
+
+
+class UploadFooters(Protocol):
+    """Metadata of an object that is known only after its body has been read.
+
+    A small body is read before anything is sent to the object servers, and the footers are then ordinary headers.
+    """
+
+    def footers(self) -> Mapping[str, str]:
+        """Returns headers, with names in title case, that are stored with the request's own and override them.
+
+        A listing ETag that begins with `;` is appended to the body's ETag. The proxy calls this once, after the whole
+        body and before any commit. If it raises WrongBody, nothing is stored and the client gets 422.
+        """
+
+
+class CacheService(Protocol):
+    """A cache of plain JSON values, which is shared if memcached is configured. Keys are text of any length.
+
+    No method raises. A failure is treated as a miss.
+    """
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether other workers and nodes see the values that this process sets."""
+
+    def get(self, key: str) -> Any:
+        """Returns the value, or None."""
+
+    def set(self, key: str, value: Any, ttl_s: float = 0) -> None:
+        """Stores a value. With a ttl_s of 0, it is kept until the cache evicts it."""
+
+    def delete(self, key: str) -> None: ...
+
+    def incr(self, key: str, delta: int = 1, ttl_s: float = 0) -> int | None:
+        """Adds to a counter that starts at 0 and never falls below 0. Returns the new count, or None on failure."""
+
+
+def client_path_of(environ: Environ) -> ClientPath | None:
+    """Returns the names in the request's path, parsed once. Raises InvalidName if they are not UTF-8."""
+    text = environ["PATH_INFO"]
+    known: tuple[str, ClientPath | None] | None = environ.get(PATH)
+    if known is not None and known[0] is text:
+        return known[1]
+    path = client_path(text)
+    environ[PATH] = (text, path)
+    return path
+
+
+def on_finish(environ: Environ, callback: Finish) -> None:
+    """Registers a callback for the end of this exchange. A subrequest shares its parent's list."""
+    environ.setdefault(FINISH, []).append(callback)

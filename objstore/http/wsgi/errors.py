@@ -1,0 +1,61 @@
+"""The table that maps domain errors to HTTP responses. The servers and the proxy apply it to every handler's errors."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.core import errors
+from objstore.core.errors import DomainError
+from objstore.core.listing import OverLimit
+from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
+from objstore.http.wsgi.listing import NotAcceptable
+from objstore.http.wsgi.response import Response, plain
+from objstore.wire.object_read import CHANGED
+
+_STATUS: tuple[tuple[type[Exception], int], ...] = (
+    (errors.InvalidName, HTTPStatus.PRECONDITION_FAILED),
+    (OverLimit, HTTPStatus.PRECONDITION_FAILED),
+    (errors.BadRequest, HTTPStatus.BAD_REQUEST),
+    (NotAcceptable, HTTPStatus.NOT_ACCEPTABLE),
+    (errors.InvalidTimestamp, HTTPStatus.BAD_REQUEST),
+    (errors.BodyTooLarge, HTTPStatus.REQUEST_ENTITY_TOO_LARGE),
+    (errors.WrongBody, HTTPStatus.UNPROCESSABLE_ENTITY),
+    (errors.ClientDisconnected, CLIENT_CLOSED_REQUEST),
+    (errors.ClientTooSlow, HTTPStatus.REQUEST_TIMEOUT),
+    (errors.Conflict, HTTPStatus.CONFLICT),
+    (errors.LostPromise, HTTPStatus.PRECONDITION_FAILED),
+    (errors.NotFound, HTTPStatus.NOT_FOUND),
+    (errors.NameCollision, HTTPStatus.FORBIDDEN),
+    (errors.Corrupt, HTTPStatus.NOT_FOUND),
+    (errors.UnknownPolicy, HTTPStatus.SERVICE_UNAVAILABLE),
+    (errors.LockTimeout, HTTPStatus.SERVICE_UNAVAILABLE),
+    (errors.DeviceUnavailable, HTTPStatus.INSUFFICIENT_STORAGE),
+)
+
+
+def status_of(error: Exception) -> int | None:
+    """Returns the status for an error in the table, or None for an unexpected error."""
+    for kind, status in _STATUS:
+        if isinstance(error, kind):
+            return status
+    return None
+
+
+def error_response(error: Exception) -> Response | None:
+    """Returns the response to an expected error. For a bug it returns None, and the caller logs it and sends 500."""
+    status = status_of(error)
+    if status is None:
+        return None
+    headers = {}
+    timestamp = getattr(error, "timestamp", None)
+    if timestamp is not None:
+        headers[CHANGED] = timestamp.internal
+    return plain(status, str(error), headers)
+
+
+def refused(error: DomainError, headers: Mapping[str, str]) -> Response:
+    """Returns the response to an error in the table, with additional headers."""
+    response = error_response(error)
+    assert response is not None, "an error of the table"
+    response.headers |= headers
+    return response

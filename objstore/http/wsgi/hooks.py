@@ -1,0 +1,28 @@
+"""The types of those environ entries (http/wsgi/environ.py) that take a Request or return a Response.
+
+They are defined here because Request and Response are themselves built on the environ.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Protocol
+
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+
+Authorize = Callable[[Request], Response | None]
+BeforeCommit = Callable[[], Response | None]
+"""A callback that runs after the whole body has arrived and been verified, and before any server may commit it. It
+returns None to allow the commit, or a response that refuses it. Meanwhile, object servers wait for the end of a body
+above 64 KiB, for a minute by default."""
+
+
+class ScriptRules(Protocol):
+    """CORS for a filter's responses that belong to no account. The proxy adds CORS headers to those that do."""
+
+    def preflight(self, request: Request, methods: str) -> Response:
+        """Returns the response to OPTIONS. methods is the value of the Allow header."""
+
+    def decorate(self, origin: str, headers: dict[str, str], exposed: Iterable[str] = ()) -> None:
+        """Adds the headers that let a script read a response. exposed has further lower-case names that it may see."""

@@ -1,0 +1,191 @@
+"""The access keys of tempauth users: pairs of an id and a secret, with which S3 clients sign their requests.
+
+Every user in the ini file has a **default** pair. It is derived from the cluster's hash secrets, the user's name and
+the user's key, so it is neither stored nor sent to other nodes, and it becomes invalid when the user's key changes.
+Additional pairs are options of the section:
+
+    access_key_<ID> = <account:user> <secret> [until=<time in UTC>] [name=<text>]
+    access_key_<ID> = <account:user> revoked
+
+Names are percent-encoded. A line is written once and may be revoked once, but is never otherwise changed or removed.
+Nodes can therefore exchange their lines in any order, and a node that missed a revocation cannot undo it.
+"""
+
+from __future__ import annotations
+
+import base64
+import hmac
+import re
+import secrets
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from urllib.parse import quote, unquote
+
+from objstore.config.settings import Problem
+from objstore.core.hashing import HashSecrets
+from objstore.middleware.auth.tempauth.tokens import derived_key
+from objstore.middleware.auth.tempauth.users import User
+
+KEY_LINE = "access_key_"
+_EXPECTED = "<account:user> <secret> [until=2027-01-31T00:00:00Z] [name=…], or <account:user> revoked"
+_REVOKED = "revoked"
+_ID = re.compile(r"[A-Za-z0-9]{3,128}")
+_SECRET = re.compile(r"[!-~]{16,128}")
+_TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
+_ID_PREFIX = "OBJ"
+_ID_BYTES, _SECRET_BYTES = 11, 25
+_NAME_MAX = 100
+
+
+@dataclass(frozen=True, slots=True)
+class KeyPair:
+    """An access key.
+
+    identity: The owner, as account:user.
+    secret: Empty if the pair was revoked.
+    until_s: The expiry in Unix seconds, or None if the pair never expires.
+    """
+
+    id: str
+    identity: str
+    secret: str = field(repr=False)
+    until_s: int | None = None
+    name: str = ""
+
+    @property
+    def option(self) -> str:
+        return KEY_LINE + self.id
+
+    @property
+    def value(self) -> str:
+        """The value of the pair's line in the ini file."""
+        words = [quote(self.identity, safe=":@"), self.secret or _REVOKED]
+        if self.until_s is not None:
+            words.append(f"until={self.until}")
+        if self.name:
+            words.append(f"name={quote(self.name, safe='')}")
+        return " ".join(words)
+
+    @property
+    def until(self) -> str:
+        """The expiry as an ISO 8601 time, or "" if the pair never expires."""
+        return "" if self.until_s is None else datetime.fromtimestamp(self.until_s, UTC).strftime(_TIME_FORMAT)
+
+    @property
+    def is_revoked(self) -> bool:
+        return not self.secret
+
+    def is_valid(self, now_s: float) -> bool:
+        return not self.is_revoked and (self.until_s is None or now_s < self.until_s)
+
+    def revoked(self) -> KeyPair:
+        return KeyPair(self.id, self.identity, "")
+
+    @classmethod
+    def parse(cls, option: str, value: str) -> KeyPair:
+        """Parses a line of the ini file. Raises ValueError, whose message never includes the value."""
+        key_id = option.removeprefix(KEY_LINE)
+        if _ID.fullmatch(key_id) is None:
+            raise ValueError("the id must have 3 to 128 letters and digits")
+        identity, secret, *rest = [*value.split(), "", ""]
+        account, _, user = unquote(identity).partition(":")
+        if not account or not user:
+            raise ValueError("the first word must be account:user")
+        pair = cls(key_id, f"{account}:{user}", "" if secret == _REVOKED else secret)
+        if not secret or (pair.secret and _SECRET.fullmatch(pair.secret) is None):
+            raise ValueError("the second word must be the secret, with 16 to 128 characters")
+        for word in filter(None, rest):
+            name, _, text = word.partition("=")
+            if name == "until":
+                pair = replace(pair, until_s=_seconds(text))
+            elif name == "name":
+                pair = replace(pair, name=unquote(text))
+            else:
+                raise ValueError("only until= and name= may follow the secret")
+        return pair
+
+    @classmethod
+    def make(cls, identity: str, until_s: int | None, name: str) -> KeyPair:
+        """Creates a random pair. Raises ValueError if the name is too long or not printable."""
+        if len(name) > _NAME_MAX or not (name.isprintable() or not name):
+            raise ValueError(f"the name must have at most {_NAME_MAX} characters, all printable")
+        id_, secret = (secrets.token_bytes(size) for size in (_ID_BYTES, _SECRET_BYTES))
+        return cls(_id_of(id_), identity, _secret_of(secret), until_s, name)
+
+
+def _seconds(text: str) -> int:
+    try:
+        return int(datetime.strptime(text, _TIME_FORMAT).replace(tzinfo=UTC).timestamp())
+    except ValueError:
+        raise ValueError("until= must be a time such as 2027-01-31T00:00:00Z") from None
+
+
+def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Problem]]:
+    """Returns the access keys by id, and the problems of invalid access key lines. Other options are skipped."""
+    found: dict[str, KeyPair] = {}
+    problems: list[Problem] = []
+    for option, value in options.items():
+        if option.startswith(KEY_LINE):
+            try:
+                pair = KeyPair.parse(option, value)
+            except ValueError as error:
+                # The value contains a secret, so it is never shown.
+                problems.append(Problem(option, "***", _EXPECTED, str(error)))
+            else:
+                found[pair.id] = pair
+    return found, problems
+
+
+# Default pairs
+
+
+def cluster_key(cluster: HashSecrets) -> bytes:
+    """Returns the key from which tempauth derives other keys. It is the same on all nodes."""
+    return derived_key(cluster.prefix + b"\0" + cluster.suffix)
+
+
+def default_pair(key: bytes, user: User) -> KeyPair:
+    """Returns the default pair of a user. `key` is the result of cluster_key()."""
+
+    def digest(purpose: str) -> bytes:
+        text = f"objstore access key, {purpose}\0{user.identity}\0{user.key}"
+        return hmac.digest(key, text.encode("utf-8", "surrogateescape"), "sha256")
+
+    return KeyPair(_id_of(digest("id")), user.identity, _secret_of(digest("secret")), name="default")
+
+
+def session_key(key: bytes, pair_id: str, secret: str) -> bytes:
+    """Returns the key from which the temporary credentials of a pair are derived (authz/access_keys.py).
+
+    key: The result of cluster_key(). The secret may be a password, and if it were the only input, a holder of temporary
+    credentials could find it by brute force.
+    """
+    text = f"objstore temporary keys\0{pair_id}\0{secret}"
+    return hmac.digest(key, text.encode("utf-8", "surrogateescape"), "sha256")
+
+
+def _id_of(digest: bytes) -> str:
+    return _ID_PREFIX + base64.b32encode(digest[:_ID_BYTES]).decode().rstrip("=")[:17]
+
+
+def _secret_of(digest: bytes) -> str:
+    """Encodes a secret as letters and digits, which need no quoting in shells, URLs or configuration files."""
+    return base64.b32encode(digest[:_SECRET_BYTES]).decode().lower()
+
+
+class KeyPairs:
+    """All known pairs, by id."""
+
+    def __init__(self, lines: Mapping[str, KeyPair], users: Iterable[User], key: Callable[[], bytes]) -> None:
+        """Indexes the configured pairs and the default pairs.
+
+        users: The users that have a default pair.
+        key: Returns cluster_key(). It is not called if there are no users.
+        """
+        defaults = (default_pair(key(), user) for user in users)
+        self._pairs = {pair.id: pair for pair in defaults} | dict(lines)
+
+    def find(self, key_id: str) -> KeyPair | None:
+        """Returns the pair with this id, even if it has expired or was revoked."""
+        return self._pairs.get(key_id)

@@ -1,0 +1,422 @@
+"""The tempauth filter, which issues tokens to the users in the ini file and authorizes their requests.
+
+GET <auth_prefix>v1.0 with X-Auth-User and X-Auth-Key returns a token. For every other request, the filter stores the
+user's groups in REMOTE_USER and installs TempauthAccess.authorize as the AUTHORIZE service, which the proxy calls once
+it knows the applicable ACL.
+
+The user that a token names is looked up in the current configuration. Removing the user or changing their key
+invalidates the token immediately, and groups are never read from the token.
+"""
+
+from __future__ import annotations
+
+import hmac
+import logging
+import time
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from typing import Any
+
+from objstore.authz import swift_acl
+from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UsersAway
+from objstore.config.boot import settings_for, swift_dir_of
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError, located
+from objstore.config.settings import reads
+from objstore.core.errors import BadRequest, InvalidName
+from objstore.core.names import quoted, text_of
+from objstore.http.server.gateways import url_scheme
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi.environ import (
+    AUTHORIZE,
+    AUTHORIZE_OVERRIDE,
+    BEGAN_S,
+    CACHE,
+    OWNER,
+    REMOTE_USER,
+    RESELLER,
+    SCRIPTS,
+    Environ,
+    StartResponse,
+    WSGIApp,
+    client_path_of,
+)
+from objstore.http.wsgi.hooks import ScriptRules
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response, page
+from objstore.middleware.auth.denial import answer, claim, refusal, unauthorized, withdraw_override
+from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, Access
+from objstore.middleware.auth.tempauth.access_keys import KeyPairs, cluster_key, session_key
+from objstore.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.middleware.auth.tempauth.throttle import Throttle
+from objstore.middleware.auth.tempauth.tokens import NAMED, Statement, TokenKeys, statement_of
+from objstore.middleware.auth.tempauth.users import LiveSection, Source, User, Users
+
+_ACCESS_CONTROL = "HTTP_X_ACCOUNT_ACCESS_CONTROL"
+_REMOVE_ACCESS_CONTROL = "HTTP_X_REMOVE_ACCOUNT_ACCESS_CONTROL"
+_CORE_HEADER = "x-account-sysmeta-core-access-control"
+_CORE_KEY = "HTTP_X_ACCOUNT_SYSMETA_CORE_ACCESS_CONTROL"
+_TOKEN_HEADERS = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url")
+_CACHED_TOKENS = 4096
+_RETRY_AFTER_S = 5
+
+
+@dataclass(frozen=True, slots=True)
+class _Member:
+    """A user of the current configuration, with the group list that each request needs already computed."""
+
+    user: User
+    groups: str
+
+
+class Tempauth:
+    def __init__(
+        self,
+        app: WSGIApp,
+        settings: TempauthSettings,
+        *,
+        default_key: Callable[[], bytes],
+        source: Source | None = None,
+        logger: logging.Logger | None = None,
+        now: Callable[[], float] = time.time,
+        throttle: Throttle | None = None,
+        users: Users | None = None,
+    ) -> None:
+        """Creates the filter.
+
+        default_key: Returns a cluster-wide key. Access keys are derived from it, and it encrypts tokens if no other key
+        is configured.
+        source: The section to reload when the file changes.
+        users: An external user store, or None to use the users in the settings.
+        """
+        self._users = users
+        self._app = app
+        self._now = now
+        self._logger = logger or logging.getLogger("objstore.tempauth")
+        self._default_key = cache(default_key)
+        self._throttle = throttle or Throttle()
+        self._auth_prefix = "/" + settings.auth_prefix.strip("/") + "/" if settings.auth_prefix.strip("/") else "/"
+        self._token_cache: dict[str, Statement] = {}
+        self._configure(settings)
+        self._live = LiveSection(source, self._reconfigure, now=now, logger=self._logger)
+
+    def _configure(self, settings: TempauthSettings) -> None:
+        """Applies the settings, either completely or not at all. Raises ConfigError."""
+        keys = TokenKeys(settings.sealing_keys() or [self._default_key()], settings.token_life)
+        prefixes = settings.reseller_prefix
+        self._settings = settings
+        self._keys = keys
+        self._prefixes = prefixes
+        self._by_length = sorted(prefixes, key=len, reverse=True)
+        self._access = Access({prefix: settings.required_group(prefix) for prefix in prefixes})
+        users = settings.users()
+        self._members = {identity: _Member(user, user.granted(prefixes)) for identity, user in users.items()}
+        self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key)
+        self._token_cache.clear()
+
+    def _reconfigure(self, pairs: Mapping[str, str]) -> None:
+        """Applies new options of the section, either completely or not at all. Raises ConfigError."""
+        kind = type(self._settings)
+        known = kind.keys()
+        own = {
+            key: value
+            for key, value in pairs.items()
+            if key in known or key.startswith(kind.WILDCARDS) or key.endswith("_require_group")
+        }
+        settings, problems = kind.from_pairs(own)
+        if problems:
+            raise ConfigError(located(problems, "tempauth", ""))
+        self._configure(settings)
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if environ.get(AUTHORIZE_OVERRIDE) and not self._settings.allow_overrides:
+            withdraw_override(environ)
+        if environ.get(AUTHORIZE_OVERRIDE):
+            # Only this request is pre-authorized. The subrequests that filters send for it are not (CVE-2026-71191).
+            claim(environ, self._access.authorize)
+            return self._app(environ, start_response)
+        self._live.refresh()
+        try:
+            return self._call(environ, start_response)
+        except UsersAway as error:
+            self._logger.error("cannot look up users: %s", error)
+            unavailable = answer(
+                environ, HTTPStatus.SERVICE_UNAVAILABLE, "The user directory is unavailable. Try again later."
+            )
+            unavailable.headers["retry-after"] = str(_RETRY_AFTER_S)
+            return self._with_cors(environ, unavailable)(environ, start_response)
+
+    def _call(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        """Handles a request. UsersAway can only be raised before the application is called."""
+        if environ["PATH_INFO"].startswith(self._auth_prefix):
+            return self._log_in(environ)(environ, start_response)
+        token = environ.get("HTTP_X_AUTH_TOKEN", environ.get("HTTP_X_STORAGE_TOKEN"))
+        if token and self._is_ours(token):
+            groups = self._groups(environ, token)
+            if groups is None:
+                return refusal(environ)(environ, start_response)
+            self._identify(environ, groups)
+        claim(environ, self._access.authorize)
+        if _ACCESS_CONTROL in environ or _REMOVE_ACCESS_CONTROL in environ:
+            try:
+                self._convert_account_acl(environ)
+            except BadRequest as error:
+                text = {"content-type": "text/plain; charset=UTF-8"}
+                return Response(HTTPStatus.BAD_REQUEST, text, error.reason.encode())(environ, start_response)
+        return self._app(environ, self._with_account_acl(environ, start_response))
+
+    # Authentication
+
+    @property
+    def access_keys(self) -> AccessKeys:
+        """The users of this filter, for filters that verify signatures (authz/access_keys.py)."""
+        return self
+
+    def find(self, key_id: str) -> AccessKey | None:
+        """Returns the valid access key with this id, or None. Raises UsersAway."""
+        self._live.refresh()
+        pair = self._pairs.find(key_id)
+        if pair is not None:
+            member = self._member(pair.identity) if pair.is_valid(self._now()) else None
+            secret = pair.secret
+        else:
+            # As in Swift's S3 API, account:user and the user's key form a key pair. Directory users have no such pair,
+            # because a directory does not reveal passwords.
+            member = self._members.get(key_id)
+            secret = member.user.key if member is not None else ""
+        if member is None:
+            return None
+        user = member.user
+        account = self._prefixes[0] + user.account
+        return AccessKey(
+            key_id,
+            secret,
+            account,
+            user.account,
+            user.identity,
+            lambda environ: self._identify(environ, member.groups),
+            lambda: session_key(self._default_key(), key_id, secret),
+            has_account=self._has_account,
+        )
+
+    def _has_account(self, name: str) -> bool:
+        """Returns whether an account may exist. A directory cannot list its accounts, so it matches any name."""
+        return self._users is not None or any(name in each.groups.split(",") for each in self._members.values())
+
+    def named(self, user: str) -> Identify | None:
+        """Returns a function that identifies a request as this user's, or None for an unknown user. Raises
+        UsersAway."""
+        self._live.refresh()
+        member = self._member(user)
+        return None if member is None else lambda environ: self._identify(environ, member.groups)
+
+    def _is_ours(self, token: str) -> bool:
+        return token.startswith(self._prefixes)
+
+    def _identify(self, environ: Environ, groups: str) -> None:
+        service = environ.get("HTTP_X_SERVICE_TOKEN")
+        if service and self._is_ours(service):
+            granted = self._groups(environ, service)
+            if granted is not None:
+                groups = f"{groups},{granted}"
+        environ[REMOTE_USER] = groups
+        environ[AUTHORIZE] = self._access.authorize
+        if RESELLER_ADMIN in groups and RESELLER_ADMIN in groups.split(","):
+            environ[RESELLER] = True
+
+    def _groups(self, environ: Environ, token: str) -> str | None:
+        """Returns the current groups of a token's user, or None if the token is invalid or expired."""
+        claims = self._token_cache.get(token)
+        now = environ.get(BEGAN_S) or self._now()
+        if claims is None:
+            claims = self._claims(environ, token, now)
+        if claims is None or now >= claims.expires:
+            self._token_cache.pop(token, None)
+            return None
+        member = self._member(claims.identity)
+        if member is None:
+            return None
+        if claims.binding:
+            return member.groups if hmac.compare_digest(claims.binding, member.user.binding) else None
+        return member.groups
+
+    def _member(self, identity: str, *, fresh: bool = False) -> _Member | None:
+        """Returns the user with this account:user identity, or None. Raises UsersAway."""
+        if self._users is None:
+            return self._members.get(identity)
+        user = self._users.find(identity, fresh=fresh)
+        return None if user is None else _Member(user, user.granted(self._prefixes))
+
+    def _claims(self, environ: Environ, token: str, now: float) -> Statement | None:
+        for prefix in self._by_length:
+            if not token.startswith(prefix):
+                continue
+            bare = token[len(prefix) :]
+            claims = self._keys.read(bare, now)
+            if claims is not None:
+                if not claims.binding and not self._settings.accept_unbound_tokens:
+                    return None
+                self._remember(token, claims)
+                return claims
+            if bare.startswith(NAMED):
+                return _cached_claims(environ, prefix, token)
+        return None
+
+    def _remember(self, token: str, claims: Statement) -> None:
+        if len(self._token_cache) >= _CACHED_TOKENS:
+            # Evict the oldest quarter. Dicts preserve insertion order.
+            for old in list(self._token_cache)[: _CACHED_TOKENS // 4]:
+                del self._token_cache[old]
+        self._token_cache[token] = claims
+
+    # Account ACLs
+
+    def _convert_account_acl(self, environ: Environ) -> None:
+        """Converts the client's account ACL header to the system metadata that stores it. Raises BadRequest."""
+        text = environ.pop(_ACCESS_CONTROL, None)
+        is_removed = environ.pop(_REMOVE_ACCESS_CONTROL, None) is not None
+        path = client_path_of(environ)
+        if path is None or path.container is not None or environ["REQUEST_METHOD"] not in ("PUT", "POST"):
+            return
+        environ[_CORE_KEY] = "" if is_removed or text is None else swift_acl.clean_account(text_of(text))
+
+    def _with_account_acl(self, environ: Environ, start_response: StartResponse) -> StartResponse:
+        """Wraps start_response to show an account's ACL to its owner."""
+        path = client_path_of(environ)
+        if path is None or path.account is None or path.container is not None:
+            return start_response
+
+        def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
+            if environ.get(OWNER):
+                for name, value in headers:
+                    if value and name.lower() == _CORE_HEADER:
+                        headers = [*headers, ("X-Account-Access-Control", value)]
+                        break
+            return start_response(status, headers, *exc_info)
+
+        return start
+
+    # Login
+
+    def _log_in(self, environ: Environ) -> Response:
+        scripts: ScriptRules | None = environ.get(SCRIPTS)
+        if scripts is not None and environ["REQUEST_METHOD"] == "OPTIONS":
+            return scripts.preflight(Request(environ), "GET, OPTIONS")
+        return self._with_cors(environ, self._issue_token(environ))
+
+    def _with_cors(self, environ: Environ, response: Response) -> Response:
+        """Adds CORS headers to a login response, so that scripts from the origins that the cluster allows can read
+        it."""
+        scripts: ScriptRules | None = environ.get(SCRIPTS)
+        if scripts is not None and environ["PATH_INFO"].startswith(self._auth_prefix):
+            scripts.decorate(environ["HTTP_ORIGIN"], response.headers, _TOKEN_HEADERS)
+        return response
+
+    def _issue_token(self, environ: Environ) -> Response:
+        if environ["REQUEST_METHOD"] != "GET":
+            return answer(environ, HTTPStatus.METHOD_NOT_ALLOWED, "Use GET to request a token.")
+        version, _, rest = environ["PATH_INFO"][len(self._auth_prefix) :].partition("/")
+        if not version:
+            return page(HTTPStatus.NOT_FOUND)
+        if version == "v1.0":
+            name = environ.get("HTTP_X_AUTH_USER") or environ.get("HTTP_X_STORAGE_USER") or ""
+            key = environ.get("HTTP_X_AUTH_KEY") or environ.get("HTTP_X_STORAGE_PASS") or ""
+            account, colon, user = name.partition(":")
+            realm = [account] if colon else ["unknown"]
+        elif version == "v1" and rest.count("/") == 1 and rest.endswith("/auth"):
+            account = rest.removesuffix("/auth")
+            name, key = _credentials_of_account(environ, account)
+            _, colon, user = name.partition(":")
+            realm = [account]
+        else:
+            return page(HTTPStatus.BAD_REQUEST, "Expected v1.0 or v1/<account>/auth")
+        member = self._member(text_of(f"{account}:{user}"), fresh=True) if colon and user else None
+        if not self._verify_key(environ, member, key):
+            return unauthorized(environ, realm)
+        assert member is not None
+        return self._token_response(environ, member)
+
+    def _verify_key(self, environ: Environ, member: _Member | None, key: str) -> bool:
+        """Returns whether the key is the user's.
+
+        The comparison also runs for a user that does not exist, so that timing does not reveal user names. Repeated
+        failures add a delay.
+        """
+        caller = environ.get("REMOTE_ADDR") or ""
+        self._throttle.wait(caller)
+        if self._users is None:
+            expected = member.user.key.encode() if member is not None else b"\0"
+            is_valid = hmac.compare_digest(expected, key.encode("latin-1", "replace"))
+        else:
+            is_valid = member is not None and _is_text(key) and self._users.is_right(member.user, text_of(key))
+        if not is_valid:
+            self._throttle.failed(caller)
+        return is_valid
+
+    def _token_response(self, environ: Environ, member: _Member) -> Response:
+        fresh = environ.get("HTTP_X_AUTH_NEW_TOKEN", "").lower() in ("true", "1", "yes", "on", "t", "y")
+        user = member.user
+        # Code that reads a token treats the second group as the user.
+        groups = ",".join(dict.fromkeys([user.account, user.identity, *member.groups.split(",")]))
+        bare, seconds = self._keys.issue(groups, user.binding, self._now(), fresh=fresh)
+        token = self._prefixes[0] + bare
+        headers = {
+            "content-type": HTML,
+            "x-auth-token": token,
+            "x-storage-token": token,
+            "x-auth-token-expires": str(seconds),
+            "x-storage-url": self._storage_url(environ, user),
+        }
+        return Response(HTTPStatus.OK, headers)
+
+    def _storage_url(self, environ: Environ, user: User) -> str:
+        scheme = self._settings.storage_url_scheme
+        if scheme == "default":
+            scheme = url_scheme(environ)
+        host = environ.get("HTTP_HOST") or f"{environ.get('SERVER_NAME', 'localhost')}:{environ.get('SERVER_PORT', 80)}"
+        url = user.storage_url or f"$HOST/v1/{quoted(self._prefixes[0] + user.account)}"
+        return url.replace("$HOST", f"{scheme}://{host}")
+
+
+def _is_text(wsgi_text: str) -> bool:
+    try:
+        text_of(wsgi_text)
+    except InvalidName:
+        return False
+    return True
+
+
+def _credentials_of_account(environ: Environ, account: str) -> tuple[str, str]:
+    """Returns (account:user, key) of a request to v1/<account>/auth, or ('', key) for a user of another account."""
+    key = environ.get("HTTP_X_STORAGE_PASS") or environ.get("HTTP_X_AUTH_KEY") or ""
+    user = environ.get("HTTP_X_STORAGE_USER")
+    if user:
+        return f"{account}:{user}", key
+    name = environ.get("HTTP_X_AUTH_USER") or ""
+    return (name if name.partition(":")[0] == account and ":" in name else ""), key
+
+
+def _cached_claims(environ: Environ, prefix: str, token: str) -> Statement | None:
+    """Returns the claims that a Swift proxy stored in memcached for a token."""
+    cache = environ.get(CACHE)
+    value = cache.get(f"{prefix}/token/{token}") if cache is not None else None
+    if not isinstance(value, list) or len(value) != 2 or not isinstance(value[1], str):
+        return None
+    try:
+        return statement_of(value[1], int(value[0]))
+    except (TypeError, ValueError, OverflowError):
+        return None
+
+
+@reads(TempauthSettings)
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Tempauth]:
+    settings = settings_for(TempauthSettings, global_conf, local_conf)
+    source = Source.find(global_conf.get("__file__", ""), local_conf)
+    capabilities.register("tempauth", account_acls=True)
+
+    def default_key() -> bytes:
+        return cluster_key(load_cluster(swift_dir_of(global_conf)).secrets)
+
+    return lambda app: Tempauth(app, settings, default_key=default_key, source=source)

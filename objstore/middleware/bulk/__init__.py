@@ -1,0 +1,1 @@
+"""The bulk filter: archive extraction and bulk delete, and the report that both return."""

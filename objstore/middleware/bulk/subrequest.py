@@ -1,0 +1,25 @@
+"""A subrequest of a bulk operation, whose outcome is always reduced to a status for the report."""
+
+from __future__ import annotations
+
+import logging
+
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.errors import error_response
+from objstore.http.wsgi.subrequest import call
+
+_log = logging.getLogger("objstore.bulk")
+
+
+def status_of(app: WSGIApp, environ: Environ) -> int:
+    """Sends a subrequest, discards the body and returns the status. An exception is converted to its HTTP status."""
+    try:
+        result = call(app, environ)
+        result.discard()
+    except Exception as error:  # The failure of one name must not affect the others.
+        response = error_response(error)
+        if response is None:
+            _log.exception("method=%s path=%r: unexpected error", environ["REQUEST_METHOD"], environ["PATH_INFO"])
+        return response.status if response is not None else HTTPStatus.INTERNAL_SERVER_ERROR
+    return result.status

@@ -1,0 +1,166 @@
+"""The account_quotas filter, which refuses writes beyond an account's quota. Deletes are always allowed.
+
+    X-Account-Quota-Bytes                   (also X-Account-Meta-Quota-Bytes, under which it is stored)
+    X-Account-Quota-Count                   the number of objects
+    X-Account-Quota-Bytes-Policy-<name>     and -Count-Policy-<name>: the quotas of one storage policy
+
+Only reseller administrators can set or remove quotas, and quotas do not apply to them. Any user who may read the
+account can see its quotas.
+
+Usage comes from the account servers, may lag behind, and includes versions. Overwriting an object frees its size,
+unless the old object is kept as a version.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.config.boot import settings_for, swift_dir_of
+from objstore.config.cluster import load_cluster
+from objstore.config.settings import Settings, reads
+from objstore.core.http.headers import environ_key, header_name, title
+from objstore.core.info import AccountInfo, ContainerInfo
+from objstore.core.names import ClientPath
+from objstore.core.policy import Policies
+from objstore.core.quota import Room, Usage, is_settable, limit_of
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi.environ import INFO, RESELLER, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.middleware.limits.container_quotas import over_quota, upload_refusal
+
+_UNITS = ("bytes", "count")
+_NAMES = ("account's quota", "account's quota for this storage policy")
+
+
+@dataclass(frozen=True)
+class AccountQuotasSettings(Settings):
+    pass
+
+
+class AccountQuotas:
+    def __init__(self, app: WSGIApp, policies: Policies) -> None:
+        self._app = app
+        self._policies = policies
+        self._stored = dict(_names(policies))
+        """Maps each lower-case client header of a quota to the header under which the account stores it."""
+        self._shown = {stored: shown for shown, stored in self._stored.items()}
+        self._setting = {environ_key(name): environ_key(stored) for name, stored in self._stored.items()}
+        kept = {key: key for key in self._setting.values()}
+        removed = {_removal(key): target for key, target in {**self._setting, **kept}.items()}
+        self._removing = removed
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        path = client_path_of(environ)
+        if path is None or path.account is None:
+            return self._app(environ, start_response)
+        if path.container is None:
+            refused = self._convert_headers(environ)
+            body = (refused or self._app)(environ, start_response if refused else self._showing(start_response))
+            return body
+        refused = self._quota_refusal(environ, path) if environ["REQUEST_METHOD"] in ("PUT", "POST") else None
+        body = (refused or self._app)(environ, start_response)
+        return body
+
+    # Setting and showing quotas
+
+    def _convert_headers(self, environ: Environ) -> Response | None:
+        """Renames the client's quota headers to their stored form. Returns an error response if they are not
+        allowed."""
+        found = [key for key in environ if key in self._setting or key in self._removing]
+        meta = "HTTP_X_ACCOUNT_META_QUOTA_BYTES"
+        if meta in environ:
+            found.append(meta)
+        if not found or environ["REQUEST_METHOD"] not in ("PUT", "POST"):
+            return None
+        if not environ.get(RESELLER):
+            return page(HTTPStatus.FORBIDDEN, "Only reseller administrators can set account quotas.")
+        for key in found:
+            value = "" if key in self._removing else environ[key]
+            if not is_settable(value):
+                name = title(header_name(key))
+                return page(HTTPStatus.BAD_REQUEST, f"Invalid quota: {name} must be a whole number or empty.")
+            target = self._removing.get(key) or self._setting.get(key, key)
+            del environ[key]
+            environ[target] = value.strip()
+        return None
+
+    def _showing(self, start_response: StartResponse) -> StartResponse:
+        def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
+            if is_success(int(status[:3])):
+                shown = [(self._shown.get(name.lower()), value) for name, value in headers]
+                headers = headers + [(title(name), value) for name, value in shown if name is not None]
+            return start_response(status, headers, *exc_info)
+
+        return start
+
+    # Enforcing quotas
+
+    def _quota_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
+        if environ.get(RESELLER):
+            return None
+        infos = environ[INFO]
+        account: AccountInfo = infos.account(environ, path.account)
+        if not account.exists or not _has_quota(account):
+            return None
+        account = infos.account(environ, path.account, fresh=True)
+        if path.obj is None:
+            quota = self._remaining(account, None)
+            return None if quota.takes(Usage()) else over_quota(Request(environ), None, quota.refusal(Usage()))
+        container: ContainerInfo = infos.container(environ, path.account, path.container)
+        quota = self._remaining(account, container)
+        if environ["REQUEST_METHOD"] == "PUT":
+            return upload_refusal(self._app, environ, container, quota)
+        return (
+            None if quota.takes(Usage()) else over_quota(Request(environ), container.write_acl, quota.refusal(Usage()))
+        )
+
+    def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> Room:
+        """Returns the remaining quota of the account, including its quota for the container's storage policy."""
+        byte_quotas = [(limit_of(account.meta, "quota-bytes"), account.bytes_used)]
+        count_quotas = [(limit_of(account.sysmeta, "quota-count"), account.object_count)]
+        if container is not None and container.exists:
+            byte_quotas.append(self._policy_quota(account, container.policy_index, "bytes"))
+            count_quotas.append(self._policy_quota(account, container.policy_index, "count"))
+        return Room(tuple(byte_quotas), tuple(count_quotas), names=_NAMES)
+
+    def _policy_quota(self, account: AccountInfo, index: int, unit: str) -> tuple[int | None, int]:
+        """Returns (limit, used) for a storage policy in the account."""
+        policy = self._policies.by_index(index)
+        if policy is None:
+            return None, 0
+        used = {"bytes": "bytes-used", "count": "object-count"}[unit]
+        limit = limit_of(account.sysmeta, f"quota-{unit}-policy-{index}")
+        return limit, account.policy_usage.get(f"{policy.name.lower()}-{used}", 0)
+
+
+def _has_quota(account: AccountInfo) -> bool:
+    return "quota-bytes" in account.meta or any(name.startswith("quota-") for name in account.sysmeta)
+
+
+def _names(policies: Policies) -> Iterator[tuple[str, str]]:
+    """Yields (client header, stored header) for each quota, in lower case."""
+    yield "x-account-quota-bytes", "x-account-meta-quota-bytes"
+    yield "x-account-quota-count", "x-account-sysmeta-quota-count"
+    for policy in policies:
+        for unit in _UNITS:
+            yield (
+                f"x-account-quota-{unit}-policy-{policy.name.lower()}",
+                f"x-account-sysmeta-quota-{unit}-policy-{policy.index}",
+            )
+
+
+def _removal(key: str) -> str:
+    """HTTP_X_ACCOUNT_QUOTA_COUNT -> HTTP_X_REMOVE_ACCOUNT_QUOTA_COUNT."""
+    return key.replace("HTTP_X_", "HTTP_X_REMOVE_", 1)
+
+
+@reads(AccountQuotasSettings)
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], AccountQuotas]:
+    settings_for(AccountQuotasSettings, global_conf, local_conf)
+    policies = load_cluster(swift_dir_of(global_conf)).policies
+    capabilities.register("account_quotas")
+    return lambda app: AccountQuotas(app, policies)

@@ -1,0 +1,93 @@
+"""The container_quotas filter, which refuses uploads beyond the bytes or objects that a container's owner allows.
+
+    X-Container-Meta-Quota-Bytes, X-Container-Meta-Quota-Count     set by the owner, and validated when set
+
+The usage of a container with a quota is fetched for each upload, so only concurrent uploads can exceed the quota
+together. An upload of unknown length is aborted once it exceeds the remaining quota (quota_body.py). quota_usage.py
+defines what counts as usage.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from objstore.authz.check import denial
+from objstore.config.boot import settings_for
+from objstore.config.settings import Settings, reads
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
+from objstore.core.quota import EXCEEDED, Room, Usage, is_settable
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response, page
+from objstore.middleware.limits.quota_body import hold_to_quota
+from objstore.middleware.limits.quota_usage import freed_by_upload, room_in
+
+_SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
+
+
+@dataclass(frozen=True)
+class ContainerQuotasSettings(Settings):
+    pass
+
+
+class ContainerQuotas:
+    def __init__(self, app: WSGIApp) -> None:
+        self._app = app
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        refused = None
+        if environ["REQUEST_METHOD"] in ("PUT", "POST"):
+            path = client_path_of(environ)
+            if path is not None and path.container is not None:
+                refused = _setting_refusal(environ) if path.obj is None else self._upload_refusal(environ, path)
+        body: Iterable[bytes] = (refused or self._app)(environ, start_response)
+        return body
+
+    def _upload_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
+        if environ["REQUEST_METHOD"] != "PUT":
+            return None
+        assert path.account is not None and path.container is not None
+        quota = room_in(environ, path.account, path.container)
+        if not quota.is_limited:
+            return None
+        return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), quota)
+
+
+def _setting_refusal(environ: Environ) -> Response | None:
+    for key, unit in _SET.items():
+        if key in environ and not is_settable(environ[key]):
+            return page(HTTPStatus.BAD_REQUEST, f"Invalid {unit} quota: expected a whole number or an empty value.")
+    return None
+
+
+def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: Room) -> Response | None:
+    """Returns a 413 if a PUT exceeds the quota. A body of unknown length is limited to the remaining quota instead."""
+    request = Request(environ)
+    size = request.content_length
+    upload = Usage(size or 0, 1)
+    if size is not None and room.takes(upload):
+        return None
+    room = room.after(freed_by_upload(app, environ, container))
+    if not room.takes(upload):
+        return over_quota(request, container.write_acl, room.refusal(upload))
+    if size is None and room.size_bytes is not None:
+        hold_to_quota(environ, room.size_bytes, room.refusal(Usage(room.size_bytes + 1)))
+    return None
+
+
+def over_quota(request: Request, acl: str | None, reason: str = EXCEEDED) -> Response:
+    """Returns a 413 if the client may write here. Other clients get a denial that reveals nothing about quotas."""
+    return denial(request, acl) or Response(
+        HTTPStatus.REQUEST_ENTITY_TOO_LARGE, {"content-type": HTML}, reason.encode()
+    )
+
+
+@reads(ContainerQuotasSettings)
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], ContainerQuotas]:
+    settings_for(ContainerQuotasSettings, global_conf, local_conf)
+    capabilities.register("container_quotas")
+    return ContainerQuotas

@@ -1,0 +1,57 @@
+"""The remaining quota of a container, and the usage that an upload frees. The quota filters and versioning use both.
+
+Overwriting an object frees its size, unless the old object is kept as a version. A container's usage includes its
+hidden versions container and the parts of its S3 multipart uploads.
+"""
+
+from __future__ import annotations
+
+from objstore.core.info import ContainerInfo
+from objstore.core.quota import NO_QUOTA, Room, Usage, limit_of
+from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
+from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.version_names import versions_container
+
+SOURCE = "QUOTA"
+
+
+def room_in(environ: Environ, account: str, container: str) -> Room:
+    """Returns the remaining quota of a container, from fresh usage. Usage is not fetched if it has no quota."""
+    infos: InfoService = environ[INFO]
+    meta = infos.container(environ, account, container).meta
+    max_bytes, max_objects = limit_of(meta, "quota-bytes"), limit_of(meta, "quota-count")
+    if max_bytes is None and max_objects is None:
+        return NO_QUOTA
+    info = infos.container(environ, account, container, fresh=True)
+    used_bytes, used_count = info.bytes_used, info.object_count
+    if info.sysmeta.get("versions-container"):
+        hidden = infos.container(environ, account, versions_container(container), fresh=True)
+        used_bytes += hidden.bytes_used
+        # Most objects are symlinks to a version in the hidden container, and the pair counts as one object.
+        used_count = max(used_count, hidden.object_count)
+    if info.sysmeta.get(BUCKET_FLAG):
+        used_bytes += infos.container(environ, account, hidden_container(container), fresh=True).bytes_used
+    return Room(((max_bytes, used_bytes),), ((max_objects, used_count),), names=("container's quota",))
+
+
+def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> Usage:
+    """Returns the stored usage of the object that a PUT replaces. `info` describes the object's container."""
+    if info.keeps_versions:
+        return Usage()
+    response = _head(app, environ, "symlink=get&multipart-manifest=get")
+    if UPLOAD_ID in response.headers:
+        # The parts of a multipart object are deleted with it. The segments of other large objects remain.
+        response = _head(app, environ, "symlink=get")
+    size = response.headers.get("content-length", "")
+    return Usage(int(size), 1) if response.is_success and size.isdigit() else Usage()
+
+
+def _head(app: WSGIApp, environ: Environ, query: str) -> SubResponse:
+    headers = {"x-newest": "true"}
+    child = child_environ(
+        environ, "HEAD", environ["PATH_INFO"], source=SOURCE, query=query, headers=headers, authorized=True
+    )
+    response = call(app, child)
+    response.discard()
+    return response

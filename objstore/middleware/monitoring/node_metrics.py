@@ -1,0 +1,243 @@
+"""Metrics for the state of a server's node.
+
+Every server reports its rings and its certificate. A storage server also reports its drives, its queues and the daemons
+of its kind.
+
+This module counts nothing itself: the counts come from the recon cache, which the daemons write. It reads only those
+small files, the free space of each drive, and the start of a ring or certificate file that has changed.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeGuard, TypeVar
+
+from cryptography import x509
+
+from objstore import __version__
+from objstore.daemon import recon
+from objstore.daemon.settings import kind_of
+from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.ring.formats.ring_file import RingFileError, load_header
+from objstore.runtime.telemetry.exposition import Definition, Family
+
+T = TypeVar("T")
+_RING_SUFFIX = ".ring.gz"
+
+BUILD = Definition("objstore_build_info", "gauge", "Always 1. The label contains the running release.", ("version",))
+RING = Definition(
+    "objstore_ring_version", "gauge", "Version of a ring file. It should be the same on all nodes.", ("ring",)
+)
+CERTIFICATE = Definition(
+    "objstore_certificate_expiry_timestamp_seconds", "gauge", "Expiry time of this server's TLS certificate."
+)
+DRIVE_SIZE = Definition("objstore_drive_size_bytes", "gauge", "Size of a drive.", ("device",))
+DRIVE_AVAILABLE = Definition("objstore_drive_available_bytes", "gauge", "Free space on a drive.", ("device",))
+DRIVE_MOUNTED = Definition(
+    "objstore_drive_mounted",
+    "gauge",
+    "1 if the drive is mounted and responsive, or 0 if it is not being served.",
+    ("device",),
+)
+DRIVE_ERRORS = Definition(
+    "objstore_drive_errors",
+    "gauge",
+    "Kernel log errors for a drive, as of the last objstore-drive-audit run.",
+    ("device",),
+)
+QUARANTINED = Definition(
+    "objstore_quarantined_items",
+    "gauge",
+    "Number of quarantined items, by kind (account, container or object).",
+    ("kind",),
+)
+PENDINGS = Definition(
+    "objstore_async_pendings", "gauge", "Number of container updates that an object server has yet to deliver."
+)
+OLDEST_PENDING = Definition(
+    "objstore_async_pending_oldest_timestamp_seconds",
+    "gauge",
+    "Time of the oldest container update that could not be delivered.",
+)
+REPLICATED = Definition(
+    "objstore_replication_timestamp_seconds", "gauge", "End time of a replicator's last complete pass.", ("kind",)
+)
+PASS_STARTED = Definition(
+    "objstore_daemon_pass_start_timestamp_seconds",
+    "gauge",
+    "Start time of a daemon's last finished pass.",
+    ("daemon",),
+)
+PASS_TOOK = Definition(
+    "objstore_daemon_pass_duration_seconds", "gauge", "Duration of a daemon's last pass.", ("daemon",)
+)
+PASS_FAILURES = Definition(
+    "objstore_daemon_pass_failures", "gauge", "Number of failures in a daemon's last pass.", ("daemon",)
+)
+DONE = Definition(
+    "objstore_daemon_items_total", "counter",
+    "Items that a daemon has processed, by result (jobs, success, failures and others).",
+    ("daemon", "result"),
+)  # fmt: skip
+LOOKED = Definition(
+    "objstore_node_seen_timestamp_seconds", "gauge",
+    "Time of the last check of drives, daemons and rings. It stops while a drive is unresponsive.",
+)  # fmt: skip
+OF_EVERY_SERVER = (LOOKED, BUILD, RING, CERTIFICATE)
+OF_STORAGE_SERVERS = (
+    DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS, QUARANTINED, PENDINGS, OLDEST_PENDING, REPLICATED,
+    PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE,
+)  # fmt: skip
+DEFINITIONS = (*OF_EVERY_SERVER, *OF_STORAGE_SERVERS)
+
+
+@dataclass(frozen=True, slots=True)
+class Storage:
+    """The additional sources of a storage server's metrics. `kind` is account, container or object."""
+
+    kind: str
+    recon_cache: Path
+    disks: Disks
+
+
+class NodeMetrics:
+    """The collector of a node's metrics. `certificate` is a PEM file, or None without TLS. A proxy has no `storage`."""
+
+    def __init__(self, swift_dir: Path, certificate: Path | None = None, storage: Storage | None = None) -> None:
+        self._swift_dir = swift_dir
+        self._certificate = certificate
+        self._storage = storage
+        self._known: dict[Path, tuple[tuple[int, ...], Any]] = {}
+
+    def families(self) -> list[Family]:
+        """Returns the current metrics, omitting those that cannot be read. A slow drive blocks the call."""
+        return [*self._common_families(), *(_storage_families(self._storage) if self._storage is not None else ())]
+
+    def _common_families(self) -> Iterator[Family]:
+        last_seen, build, rings, certificate = map(Family, OF_EVERY_SERVER)
+        last_seen.add(time.time())
+        build.add(1, __version__)
+        for path in sorted(self._swift_dir.glob(f"*{_RING_SUFFIX}")):
+            version = self._read_cached(path, _ring_version)
+            if version is not None:
+                rings.add(version, path.name.removesuffix(_RING_SUFFIX))
+        if self._certificate is not None:
+            until_s = self._read_cached(self._certificate, _certificate_expiry)
+            if until_s is not None:
+                certificate.add(until_s)
+        yield from (last_seen, build, rings, certificate)
+
+    def _read_cached(self, path: Path, read: Callable[[Path], T]) -> T | None:
+        """Returns read(path), cached for as long as the file is unchanged, or None if the file is unreadable."""
+        try:
+            status = os.stat(path)
+            signature = status.st_mtime_ns, status.st_size, status.st_ino
+            known = self._known.get(path)
+            if known is None or known[0] != signature:
+                known = self._known[path] = signature, read(path)
+        except OSError:
+            return None
+        found: T | None = known[1]
+        return found
+
+
+def _ring_version(path: Path) -> int | None:
+    try:
+        return load_header(path).version
+    except RingFileError:
+        return None
+
+
+def _certificate_expiry(path: Path) -> float | None:
+    """Returns the expiry of the first certificate in a chain, which is the server's own."""
+    try:
+        return x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc.timestamp()
+    except ValueError:
+        return None
+
+
+# Storage servers
+
+
+def _storage_families(storage: Storage) -> Iterator[Family]:
+    yield from _drive_families(storage.disks, _recon(storage, "drive"))
+    known = _recon(storage, storage.kind)
+    for definition, value in (
+        (QUARANTINED, known.get(recon.QUARANTINED_ITEMS)),
+        (REPLICATED, known.get("replication_last")),
+    ):
+        yield _one(definition, value, storage.kind)
+    if storage.kind == "object":
+        yield _one(PENDINGS, known.get("async_pending"))
+        stats = known.get("object_updater_stats")
+        yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
+    yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
+
+
+def _drive_families(drives: Disks, audit: Mapping[str, Any]) -> Iterator[Family]:
+    size, available, mounted, errors = map(Family, (DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS))
+    with_errors = recon.drive_errors(audit)
+    try:
+        usage = drives.usage()
+    except OSError:
+        usage = []
+    for drive in usage:
+        device = str(drive["device"])
+        mounted.add(bool(drive["mounted"]), device)
+        for family, value in ((size, drive["size"]), (available, drive["avail"])):
+            if _is_number(value):
+                family.add(value, device)
+        if with_errors is not None:
+            errors.add(with_errors.get(device, 0), device)
+    yield from (size, available, mounted, errors)
+
+
+def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[Family]:
+    """Yields the daemon metrics. A daemon with several workers reports the earliest start, the longest pass, and
+    sums."""
+    started, took, failures, done = map(Family, (PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE))
+    by_daemon: dict[str, list[dict[str, Any]]] = {}
+    for name, entry in known.items():
+        if kind_of(name) == kind and isinstance(entry, dict):
+            by_daemon.setdefault(name.partition(" #")[0], []).append(entry)
+    for daemon, entries in by_daemon.items():
+        for family, key, combine in ((started, "started", min), (took, "elapsed", max), (failures, "failures", sum)):
+            values = [entry[key] for entry in entries if _is_number(entry.get(key))]
+            if values:
+                family.add(combine(values), daemon)
+        totals: dict[str, int] = {}
+        for entry in entries:
+            for result, count in _items(entry.get("totals")):
+                totals[result] = totals.get(result, 0) + count
+        for result, count in sorted(totals.items()):
+            done.add(count, daemon, result)
+    yield from (started, took, failures, done)
+
+
+def _recon(storage: Storage, kind: str) -> dict[str, Any]:
+    try:
+        return recon.read(recon.recon_file(storage.recon_cache, kind))
+    except OSError:
+        return {}
+
+
+def _one(definition: Definition, value: object, *labels: str) -> Family:
+    family = Family(definition)
+    if _is_number(value):
+        family.add(value, *labels)
+    return family
+
+
+def _items(totals: object) -> Iterator[tuple[str, int]]:
+    if isinstance(totals, dict):
+        yield from ((name, count) for name, count in totals.items() if type(count) is int)
+
+
+def _is_number(value: object) -> TypeGuard[float]:
+    """Returns whether a value is a finite number. Python's JSON parser also accepts NaN and Infinity."""
+    return isinstance(value, int | float) and not isinstance(value, bool) and math.isfinite(value)

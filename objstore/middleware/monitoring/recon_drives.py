@@ -1,0 +1,99 @@
+"""The read-only drive reports of recon: which drives are mounted, how full they are, and what is in quarantine."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+from objstore.runtime.concurrency.timed_calls import of_drives
+from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk.drive_guards import guard_of
+from objstore.runtime.disk.drive_health import DRIVES
+from objstore.storage.files.quarantine import quarantined
+
+T = TypeVar("T")
+
+DEADLINE_S = 1.5
+"""A drive that takes longer, or is out of service, is reported as not mounted."""
+_OBJECTS = re.compile(r"objects(?:-(\d+))?\Z")
+
+
+class Disks:
+    """The drives under `root`. With `mount_check`, a drive only counts as mounted if it is a mount point."""
+
+    def __init__(self, root: Path, mount_check: bool) -> None:
+        self._root = root
+        self._mount_check = mount_check
+        self._guard = guard_of(root)
+
+    def names(self) -> list[str]:
+        """Returns the sorted names of all drives under the root, usable or not. Raises OSError."""
+        return sorted(filter(self._guard.is_drive, os.listdir(self._root)))
+
+    def is_mounted(self, name: str) -> bool:
+        """Returns whether a drive is mounted. The result is also False if the mounted drive belongs elsewhere."""
+        path = self._root / name
+        return (os.path.ismount(path) if self._mount_check else path.is_dir()) and not self._guard.problem(name)
+
+    def unmounted(self) -> list[dict[str, object]]:
+        return [{"device": name, "mounted": False} for name, found in self._each(self.is_mounted).items() if not found]
+
+    def usage(self) -> list[dict[str, object]]:
+        """Returns the bytes of each drive. size, used and avail are "" for an unmounted or unresponsive drive."""
+        return [found or _unknown_usage(name) for name, found in self._each(self._usage).items()]
+
+    def _each(self, probe: Callable[[str], T]) -> dict[str, T | None]:
+        """Calls probe(name) for all drives concurrently. A drive that fails, times out or is out of service gives
+        None."""
+
+        def unless_failing(name: str) -> T | None:
+            try:
+                return probe(name)
+            except OSError:
+                return None
+
+        failed = {} if DRIVES.report_directory is None else failed_drives.read(DRIVES.report_directory)
+        paths = {name: str(self._root / name) for name in self.names()}
+        calls = {path: partial(unless_failing, name) for name, path in paths.items() if name not in failed}
+        found = of_drives(calls, DEADLINE_S)
+        return {name: found.get(path) for name, path in paths.items()}
+
+    def _usage(self, name: str) -> dict[str, object]:
+        if self.is_mounted(name):
+            try:
+                status = os.statvfs(self._root / name)
+            except OSError:
+                pass
+            else:
+                size, avail = status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
+                used = size - status.f_bfree * status.f_frsize
+                return {"device": name, "mounted": True, "size": size, "used": used, "avail": avail}
+        return _unknown_usage(name)
+
+    def quarantined(self) -> dict[str, object]:
+        """Returns the number of quarantined items by kind. Objects are counted both in total and by policy index."""
+        accounts = containers = 0
+        policies: dict[str, int] = {}
+        for found in self._each(lambda name: quarantined(self._root / name)).values():
+            for kind, count in (found or {}).items():
+                if kind == "accounts":
+                    accounts += count
+                elif kind == "containers":
+                    containers += count
+                elif matched := _OBJECTS.match(kind):
+                    index = matched[1] or "0"
+                    policies[index] = policies.get(index, 0) + count
+        return {
+            "objects": sum(policies.values()),
+            "containers": containers,
+            "accounts": accounts,
+            "policies": {index: {"objects": count} for index, count in sorted(policies.items())},
+        }
+
+
+def _unknown_usage(name: str) -> dict[str, object]:
+    return {"device": name, "mounted": False, "size": "", "used": "", "avail": ""}

@@ -1,0 +1,51 @@
+"""A piece of a large object: a byte range of one stored object, with the values that show whether it has changed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from objstore.core.errors import DomainError
+from objstore.core.http.ranges import Span
+from objstore.http.wsgi.subrequest import SubResponse
+
+
+@dataclass(frozen=True, slots=True)
+class Piece:
+    """A byte range of a segment.
+
+    path: /version/account/container/object, as a WSGI string.
+    etag: The expected ETag of the object, without quotes.
+    size: The expected size of the whole object.
+    span: The bytes to read.
+    """
+
+    path: str
+    etag: str
+    size: int
+    span: Span
+
+
+Part = bytes | Piece
+"""An element of a body: bytes that are already available, or a piece that has to be fetched."""
+
+
+class SegmentFailed(DomainError):
+    """A segment is unavailable or does not match the manifest. The client gets a 409 or a truncated body."""
+
+    def __init__(self, path: str, why: str) -> None:
+        super().__init__(f"segment {path!r}: {why}")
+        self.path = path
+        self.why = why
+
+
+Open = Callable[[Piece], SubResponse]
+"""Returns a response whose body is exactly the piece. Raises SegmentFailed."""
+
+
+def opened(open_: Open, piece: Piece) -> SubResponse | DomainError:
+    """Opens a piece. An error is returned, so that the caller can raise it when the piece is due to be sent."""
+    try:
+        return open_(piece)
+    except DomainError as error:
+        return error

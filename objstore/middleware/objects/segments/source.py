@@ -1,0 +1,108 @@
+"""The subrequests that open the pieces of a large object, below the calling filter.
+
+Pieces are opened with the client's permissions. Parts of S3 multipart uploads, which no client can access directly, are
+opened with the system's permissions.
+
+Before any data of a response is used, its status, ETag, length and range are verified. A mismatch may come from a
+replica that missed the last write, so the request is repeated with X-Newest before the segment is considered changed.
+"""
+
+from __future__ import annotations
+
+from urllib.parse import unquote
+
+from objstore.core.names import ClientPath, client_path
+from objstore.core.uploads import is_behind_a_bucket
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import SMALL_OBJECTS, Environ, SmallObjectService, WSGIApp
+from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.objects.segments.batch import Collection
+from objstore.middleware.objects.segments.piece import Piece, SegmentFailed
+from objstore.wire.request import ALLOW_RESERVED
+
+_RANGE_AND_CONDITIONS = frozenset(
+    {
+        "HTTP_IF_MATCH",
+        "HTTP_IF_NONE_MATCH",
+        "HTTP_IF_MODIFIED_SINCE",
+        "HTTP_IF_UNMODIFIED_SINCE",
+        "HTTP_IF_RANGE",
+        "HTTP_RANGE",
+    }
+)
+_FINAL = frozenset({HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN})
+
+
+class SegmentSource:
+    """The PieceSource of one request. `name` identifies the calling filter in the log."""
+
+    def __init__(self, app: WSGIApp, environ: Environ, name: str) -> None:
+        self._app = app
+        self._environ = environ
+        self._name = name
+
+    def open(self, piece: Piece) -> SubResponse:
+        """Returns a response whose body is exactly the piece. Raises SegmentFailed."""
+        headers = {}
+        if piece.span.size != piece.size:
+            headers["range"] = f"bytes={piece.span.start}-{piece.span.stop - 1}"
+        why = ""
+        for freshness in ({}, {"x-newest": "true"}):
+            response = self.get(piece.path, {**headers, **freshness})
+            why = _difference(response, piece)
+            if not why:
+                return response
+            response.close()
+            if response.status in _FINAL:
+                break
+        raise SegmentFailed(piece.path, why)
+
+    @property
+    def collection(self) -> Collection | None:
+        """A batcher that fetches several pieces together, or None if the pipeline does not support that."""
+        service: SmallObjectService | None = self._environ.get(SMALL_OBJECTS)
+        return None if service is None else Collection(service, self._environ, self._name)
+
+    def get(self, path: str, headers: dict[str, str] | None = None, query: str = "") -> SubResponse:
+        # Only the system can put a part in a manifest, so a client that may read the manifest may read the part.
+        is_part = is_behind_a_bucket(path)
+        if is_part:
+            headers = {**(headers or {}), ALLOW_RESERVED: "true"}
+        child = child_environ(
+            self._environ, "GET", path, source=self._name, query=query, headers=headers, authorized=is_part
+        )
+        return call(self._app, child)
+
+
+def _difference(response: SubResponse, piece: Piece) -> str:
+    """Returns how a response differs from the requested piece, or '' if it matches."""
+    is_whole = piece.span.size == piece.size
+    if response.status != (HTTPStatus.OK if is_whole else HTTPStatus.PARTIAL_CONTENT):
+        return f"the response was {response.status_line}"
+    headers = response.headers
+    etag = headers.get("etag", "").strip('"')
+    if etag != piece.etag:
+        return f"its ETag is {etag}, but the manifest has {piece.etag}"
+    if headers.get("content-length") != str(piece.span.size):
+        return f"received {headers.get('content-length')} bytes, but requested {piece.span.size}"
+    if not is_whole and headers.get("content-range") != piece.span.content_range(piece.size):
+        return f"its Content-Range is {headers.get('content-range')}, but the manifest has {piece.size} bytes"
+    return ""
+
+
+def plain_get(environ: Environ) -> Environ:
+    """Returns the client's request as a GET without Range and conditions."""
+    return {
+        **{key: value for key, value in environ.items() if key not in _RANGE_AND_CONDITIONS},
+        "REQUEST_METHOD": "GET",
+    }
+
+
+def account_of(answer: SubResponse, path: ClientPath) -> str:
+    """Returns the account of a manifest's segments. It differs from the request's if a symlink led to another
+    account."""
+    location = answer.headers.get("content-location", "").partition("?")[0]
+    found = client_path(unquote(location, encoding="latin-1")) if location else None
+    account = found.account if found is not None else path.account
+    assert account is not None
+    return account

@@ -1,0 +1,268 @@
+"""DELETE ?multipart-manifest=delete, which deletes the segments and then the manifest with the client's permissions.
+
+The manifest is only deleted once all segments are gone, so an interrupted deletion can be repeated. A symlink to a
+manifest is not treated as a manifest, whether it is the requested object or a segment, and its target is not deleted.
+With async=on, the segments are queued for the expirer before the manifest is deleted.
+
+In a versioned container, a segment is deleted with the last version that references it. A manifest that remains as a
+version keeps all its segments. A manifest that is deleted permanently leaves the segments that other versions
+reference.
+
+See doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+
+from objstore.authz.check import denial, side_effect_denial
+from objstore.authz.request_parser import VERSION_PARAMETER
+from objstore.core.errors import BadRequest
+from objstore.core.names import ClientPath, quoted, wsgi_of
+from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import is_behind_a_bucket
+from objstore.http.status import HTTPStatus, reason, status_line
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import DeletionService, Environ, InfoService, StartResponse, WSGIApp
+from objstore.http.wsgi.heartbeat import HeartbeatBody
+from objstore.http.wsgi.query import only
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.bulk.report import TEXT, Report, report_type
+from objstore.middleware.objects.slo.headers import is_manifest
+from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest
+from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
+from objstore.middleware.objects.versioning.archive import Unlisted, internal, read_current
+from objstore.middleware.objects.versioning.objects import asked_id, at_version, is_enabled, null_version_deletion
+from objstore.middleware.objects.versioning.remaining import is_kept, name_of_version, other_versions
+from objstore.middleware.version_names import NULL, parse_id
+from objstore.runtime.concurrency.bounded_map import several
+
+_log = logging.getLogger("objstore.slo")
+_ROOT = "delete"
+_DELETED, _MISSING = "Number Deleted", "Number Not Found"
+_ERRORS_SHOWN = 1000
+
+
+class Unreadable(Exception):
+    """A manifest could not be read."""
+
+    def __init__(self, name: str, status: int, why: str) -> None:
+        super().__init__(f"{name}: {why}")
+        self.name = name
+        self.status = status
+        self.why = why
+
+
+class SloDelete:
+    def __init__(self, app: WSGIApp, settings: SloSettings) -> None:
+        self._app = app
+        self._settings = settings
+
+    def __call__(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        type_ = report_type(environ) or TEXT
+        start_response(status_line(HTTPStatus.OK), [("Content-Type", type_)])
+        return HeartbeatBody(
+            lambda: self._report(environ, path).render(type_), first=b"", interval_s=self._settings.yield_frequency
+        )
+
+    def leave_to_expirer(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        """Handles async=on: queues all segments for the expirer, and then deletes the manifest."""
+        own_name = f"/{path.container}/{path.obj}"
+        try:
+            manifest, names = self._plan_deletion(environ, path, own_name, _version_query(environ))
+            refused = self._queue(environ, path, manifest, names) if names else None
+        except Unreadable as error:
+            refused = page(error.status, error.why)
+        if refused is not None:
+            return refused(environ, start_response)
+        environ["QUERY_STRING"] = _version_query(environ)
+        return self._app(environ, start_response)
+
+    def _queue(self, environ: Environ, path: ClientPath, manifest: Manifest, names: Sequence[str]) -> Response | None:
+        """Queues the segments in `names` for deletion. Returns an error response if that is not allowed or fails."""
+        segments = [segment for segment in manifest.segments if segment.data is None]
+        containers = {segment.name.split("/", 2)[1] for segment in segments}
+        if len(containers) != 1 or any(segment.is_manifest for segment in segments):
+            why = "async=on requires that all segments are in one container and that none is a manifest."
+            return page(HTTPStatus.BAD_REQUEST, why)
+        (container,) = containers
+        child = child_environ(environ, "DELETE", _path(path, f"/{container}"), source="SLO")
+        assert path.account is not None
+        infos: InfoService = environ[keys.INFO]
+        deletions: DeletionService = environ[keys.DELETIONS]
+        info = infos.container(child, path.account, container)
+        # The expirer deletes with the system's rights, so the client's are checked here. A policy may differ by name.
+        for name in names:
+            deletion = {**child, "PATH_INFO": _path(path, name)}
+            denied = denial(Request(deletion), info.write_acl, info)
+            if denied is None and is_enabled(info):
+                # The expirer keeps no version of a segment that was stored before versioning was enabled.
+                denied = side_effect_denial(Request(null_version_deletion(deletion)), info.write_acl)
+            if denied is not None:
+                return denied
+        if not deletions.delete_later(child, path.account, container, [name.split("/", 2)[2] for name in names]):
+            return page(HTTPStatus.SERVICE_UNAVAILABLE, "The segments could not be queued for deletion; try again.")
+        return None
+
+    def _report(self, environ: Environ, path: ClientPath) -> Report:
+        report = Report(_ROOT, _DELETED, _MISSING)
+        try:
+            self._delete(environ, path, report)
+        except Exception:  # The 200 has been sent, so the catch_errors filter can no longer handle this.
+            _log.exception("a static large object could not be deleted")
+            report.fail(HTTPStatus.INTERNAL_SERVER_ERROR, reason(HTTPStatus.INTERNAL_SERVER_ERROR))
+        return report
+
+    def _delete(self, environ: Environ, path: ClientPath, report: Report) -> None:
+        own_name = f"/{path.container}/{path.obj}"
+        version = _version_query(environ)
+        try:
+            _, names = self._plan_deletion(environ, path, own_name, version)
+        except Unreadable as error:
+            if error.status == HTTPStatus.NOT_FOUND:
+                report.counts[_MISSING] = 1
+                return
+            report.fail(error.status, "")
+            report.errors.append((quoted(error.name), error.why))
+            return
+        several(self._settings.delete_concurrency, lambda name: self._remove(environ, path, name, "", report), names)
+        if not report.errors:
+            self._remove(environ, path, own_name, version, report)
+        if report.errors:
+            report.fail(HTTPStatus.BAD_REQUEST, "")
+
+    def _plan_deletion(
+        self, environ: Environ, path: ClientPath, own_name: str, version: str
+    ) -> tuple[Manifest, list[str]]:
+        """Returns (manifest, names of the objects to delete with it). Raises ManifestUnreadable.
+
+        The list has each object that the manifest or a nested manifest references, once. A nested manifest follows its
+        segments. Objects that a remaining version references are left out.
+        """
+
+        def read(name: str, version: str = "") -> SubResponse:
+            # The target of a symlink is not deleted with it, so read the link itself.
+            query = f"{version}&symlink=get" if version else "symlink=get"
+            headers = {"x-newest": "true"}
+            return call(
+                self._app, child_environ(environ, "GET", _path(path, name), source="SLO", query=query, headers=headers)
+            )
+
+        version_id = asked_id(environ)
+        response = read(own_name, "" if version_id == NULL else version)
+        # A client that may read an object may read its current version.
+        current = None if version_id not in ("", NULL) else _current_version(response)
+        if current is not None:
+            response.discard()
+            response = read_current(self._app, environ, _path(path, name_of_version(path, current)))
+        manifest = _load(response, own_name)
+        infos: InfoService = environ[keys.INFO]
+        info = infos.container(environ, path.account or "", path.container or "")
+        # Without its segments the object is destroyed, even if the deletion of its manifest is refused afterwards.
+        denied = side_effect_denial(Request(_manifest_deletion(environ, path, version_id)), info.write_acl)
+        if denied is not None:
+            raise Unreadable(own_name, denied.status, status_line(denied.status))
+        if is_kept(info, version_id, is_link=current is not None):
+            return manifest, []
+        names: dict[str, None] = {}
+        _collect(manifest, read, names)
+        names.pop(own_name, None)
+        try:
+            for other in other_versions(self._app, environ, path, info, version_id):
+                if not names:
+                    break
+                self._exclude_referenced(environ, path, other, names)
+        except (Unlisted, Unreadable) as error:
+            _log.warning("path=%r: not deleted, another version cannot be read: %s", environ["PATH_INFO"], error)
+            why = "Another version, which may need the same segments, cannot be read."
+            raise Unreadable(own_name, HTTPStatus.SERVICE_UNAVAILABLE, why) from None
+        return manifest, list(names)
+
+    def _exclude_referenced(self, environ: Environ, path: ClientPath, version: str, names: dict[str, None]) -> None:
+        """Removes from `names` the objects that a version references. Raises ManifestUnreadable.
+
+        The version is read with the system's permissions, because a client that may delete need not be allowed to read.
+        """
+
+        def read(name: str) -> SubResponse:
+            # Follow symlinks, such as those to versions of nested manifests, because their targets are needed too.
+            return call(self._app, internal(environ, "GET", _path(path, name), x_newest="true"))
+
+        place = _path(path, version)
+        head = read_current(self._app, environ, place, "HEAD")
+        head.discard()
+        if head.status == HTTPStatus.NOT_FOUND or (head.is_success and not is_manifest(head.header_list)):
+            return
+        needed: dict[str, None] = {}
+        _collect(_load(read_current(self._app, environ, place), version), read, needed)
+        for name in needed:
+            names.pop(name, None)
+
+    def _remove(self, environ: Environ, path: ClientPath, name: str, version: str, report: Report) -> None:
+        child = child_environ(environ, "DELETE", _path(path, name), source="SLO", query=version)
+        child["CONTENT_LENGTH"] = "0"
+        response = call(self._app, child)
+        response.discard()
+        if response.is_success:
+            report.counts[_DELETED] += 1
+        elif response.status == HTTPStatus.NOT_FOUND:
+            report.counts[_MISSING] += 1
+        elif len(report.errors) < _ERRORS_SHOWN:
+            report.errors.append((quoted(name), response.status_line))
+
+
+def _manifest_deletion(environ: Environ, path: ClientPath, version_id: str) -> Environ:
+    """Returns the DELETE request for the manifest, at the name under which it is stored."""
+    with suppress(BadRequest):  # The versioning filter refuses a malformed id.
+        if version_id and (at := parse_id(version_id)) is not None:
+            return at_version(environ, path, at)
+    return environ
+
+
+def _current_version(response: SubResponse) -> Timestamp | None:
+    """Returns the version to which the object in a symlink=get response links, or None."""
+    return parse_id(response.headers.get("x-object-version-id", NULL)) if response.status == HTTPStatus.OK else None
+
+
+def _collect(manifest: Manifest, read: Callable[[str], SubResponse], names: dict[str, None], depth: int = 1) -> None:
+    """Adds the objects that a manifest and its nested manifests reference to `names`. Raises ManifestUnreadable.
+
+    Parts of S3 multipart uploads are skipped, because the uploads package deletes them.
+    """
+    for segment in manifest.segments:
+        if segment.data is not None or segment.name in names or is_behind_a_bucket(segment.name):
+            continue
+        if segment.is_manifest and depth < DEPTH_MAX:
+            try:
+                _collect(_load(read(segment.name), segment.name), read, names, depth + 1)
+            except Unreadable as error:
+                if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
+                    raise
+        names[segment.name] = None
+
+
+def _load(response: SubResponse, name: str) -> Manifest:
+    """Parses the manifest in a response. Raises ManifestUnreadable."""
+    if response.status != HTTPStatus.OK:
+        response.discard()
+        raise Unreadable(name, response.status, response.status_line)
+    if not is_manifest(response.header_list):
+        response.close()
+        raise Unreadable(name, HTTPStatus.BAD_REQUEST, "Not an SLO manifest")
+    try:
+        return Manifest.load(response.read(STORED_BYTES_MAX))
+    except BrokenManifest as error:
+        raise Unreadable(name, HTTPStatus.CONFLICT, str(error)) from None
+
+
+def _path(path: ClientPath, name: str) -> str:
+    return wsgi_of(f"/{path.version}/{path.account}{name}")
+
+
+def _version_query(environ: Environ) -> str:
+    """Returns the client's version-id parameter, which applies only to the manifest."""
+    return only(environ, (VERSION_PARAMETER,))

@@ -1,0 +1,91 @@
+"""The slo filter, which dispatches requests for static large objects.
+
+Other requests pass through after a check of their method and query.
+
+A completed S3 multipart upload is a static large object. The uploads package, which runs directly below this filter,
+manages the hidden container of its parts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from objstore.config.boot import settings_for
+from objstore.config.settings import reads
+from objstore.core.http.headers import is_true
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import page
+from objstore.middleware.listing_rows import rewritten, taken
+from objstore.middleware.objects.slo.delete import SloDelete
+from objstore.middleware.objects.slo.headers import ask_for_manifests
+from objstore.middleware.objects.slo.put import SloPut
+from objstore.middleware.objects.slo.read import SloRead
+from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
+from objstore.middleware.objects.uploads.buckets import BucketUploads
+
+_FLAG_KEY = "HTTP_X_STATIC_LARGE_OBJECT"
+
+
+class Slo:
+    def __init__(self, app: WSGIApp, settings: SloSettings) -> None:
+        app = BucketUploads(app)
+        self._app = app
+        self._settings = settings
+        self._read = SloRead(app, settings)
+        self._put = SloPut(app, settings)
+        self._delete = SloDelete(app, settings)
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        method = environ["REQUEST_METHOD"]
+        if method in ("GET", "HEAD"):
+            path = client_path_of(environ)
+            if path is not None and path.obj is not None:
+                return self._read(environ, start_response, path)
+            if path is not None and path.container is not None and method == "GET":
+                return rewritten(self._app, environ, start_response, b"slo_etag=", _show_etag)
+        elif method in ("PUT", "POST", "DELETE"):
+            if _FLAG_KEY in environ and method != "DELETE":
+                why = "Clients cannot set X-Static-Large-Object. PUT a manifest with ?multipart-manifest=put."
+                return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
+            ask_for_manifests(environ, whole=False)
+            if "multipart-manifest" in environ.get("QUERY_STRING", ""):
+                return self._manifest_write(environ, start_response, method)
+        return self._app(environ, start_response)
+
+    def _manifest_write(self, environ: Environ, start_response: StartResponse, method: str) -> Iterable[bytes]:
+        """Handles a write whose query contains multipart-manifest."""
+        path = client_path_of(environ)
+        query = Request(environ).query
+        action = query.get("multipart-manifest")
+        if path is not None and path.obj is not None:
+            if method == "PUT" and action == "put":
+                return self._put(environ, start_response, path)
+            if method == "DELETE" and action == "delete":
+                if is_true(query.get("async")) and self._settings.allow_async_delete:
+                    return self._delete.leave_to_expirer(environ, start_response, path)
+                return self._delete(environ, start_response, path)
+        return self._app(environ, start_response)
+
+
+def _show_etag(row: Row) -> None:
+    """Moves the large-object ETags of a row to their own keys, in quotes. Older rows are stored with the quotes."""
+    for name, value in taken(row, ("slo_etag", "s3_etag")).items():
+        row[name] = '"{}"'.format(value.strip('"'))
+
+
+@reads(SloSettings)
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Slo]:
+    settings = settings_for(SloSettings, global_conf, local_conf)
+    capabilities.register(
+        "slo",
+        max_manifest_segments=settings.max_manifest_segments,
+        max_manifest_size=settings.max_manifest_size,
+        yield_frequency=settings.yield_frequency,
+        min_segment_size=SEGMENT_BYTES_MIN,
+        allow_async_delete=settings.allow_async_delete,
+    )
+    return lambda app: Slo(app, settings)

@@ -1,0 +1,255 @@
+"""GET and HEAD of static large objects, which return either the joined segments or the manifest itself.
+
+A GET is forwarded first, and is only handled here if the response turns out to be a manifest. A HEAD, a 304 and a 412
+do not need the manifest's body, because the ETag and size are in its system metadata.
+
+The manifest is read again if it lacks that metadata, or if an object server applied Range to it because the server does
+not know that manifests are sent whole. See doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator
+
+from objstore.core.http.ranges import Span
+from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.uploads import PARTS, is_behind_a_bucket
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response, page
+from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.middleware.objects.segments.body import Pace
+from objstore.middleware.objects.segments.piece import Part, Piece, SegmentFailed
+from objstore.middleware.objects.segments.response import (
+    LargeObject,
+    asked_spans,
+    condition_failure,
+    conflict,
+    partial,
+    unsatisfiable,
+    whole,
+)
+from objstore.middleware.objects.segments.source import SegmentSource, account_of, plain_get
+from objstore.middleware.objects.slo.headers import (
+    SLO_ETAG,
+    SLO_SIZE,
+    ask_for_manifests,
+    is_manifest,
+    meant_etag,
+    shown,
+)
+from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest
+from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
+
+_UNCONDITIONAL = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED)
+_PART_NUMBER = "part-number"
+REMEMBERED_MAX = 100
+"""The number of cached nested manifests of multipart uploads. Each takes about 50 KB."""
+
+
+class SloRead:
+    def __init__(self, app: WSGIApp, settings: SloSettings) -> None:
+        self._app = app
+        self._settings = settings
+        self._part_manifests: dict[tuple[str, str], Manifest] = {}
+
+    def __call__(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        query = environ.get("QUERY_STRING", "")
+        part: int | None = None
+        if query:
+            parameters = Request(environ).query
+            if parameters.get("multipart-manifest") == "get":
+                return self._manifest(environ, start_response, is_raw=parameters.get("format") == "raw")
+            if _PART_NUMBER in parameters:
+                part = _part_number(parameters[_PART_NUMBER])
+                if part is None or "HTTP_RANGE" in environ:
+                    why = "part-number must be a positive whole number, and cannot be combined with Range."
+                    return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
+        ask_for_manifests(environ, whole=part is not None)
+        result = call(self._app, environ)
+        if not is_manifest(result.header_list):
+            start_response(result.status_line, result.header_list)
+            return result.body
+        response = self._respond(environ, path, result, part)
+        return response(environ, start_response)
+
+    def _respond(self, environ: Environ, path: ClientPath, result: SubResponse, part: int | None) -> Response:
+        headers = result.headers
+        etag, size = headers.get(SLO_ETAG), headers.get(SLO_SIZE, "")
+        if etag and size.isdigit():
+            if result.status in _UNCONDITIONAL:
+                result.discard()
+                return Response(result.status, {**shown(headers, etag), "content-length": "0"})
+            if environ["REQUEST_METHOD"] == "HEAD" and result.status == HTTPStatus.OK and part is None:
+                result.discard()
+                return Response(HTTPStatus.OK, {**shown(headers, etag), "content-length": size})
+        if result.status != HTTPStatus.OK or environ["REQUEST_METHOD"] == "HEAD":
+            result.discard()
+            result = call(self._app, plain_get(environ))
+            if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
+                return _unchanged(result)
+        try:
+            manifest = Manifest.load(result.read(STORED_BYTES_MAX))
+        except BrokenManifest as error:
+            return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))
+        large = self._large(environ, path, result, manifest)
+        refused = None if etag and result.headers.get(SLO_ETAG) == etag else condition_failure(environ, large)
+        if part is not None and refused is None:
+            try:
+                return self._part(environ, path, result, large, manifest, part)
+            except SegmentFailed as error:
+                refused = conflict(error)
+        response = refused or self._body(environ, large)
+        return _without_body(response) if environ["REQUEST_METHOD"] == "HEAD" else response
+
+    def _part(
+        self,
+        environ: Environ,
+        path: ClientPath,
+        result: SubResponse,
+        large: LargeObject,
+        manifest: Manifest,
+        number: int,
+    ) -> Response:
+        """Returns the response for one part, counted from 1. Raises SegmentFailed."""
+        count, _, together = result.headers.get(PARTS, "").partition("/")
+        if together.isdigit():
+            root = f"/{path.version}/{account_of(result, path)}"
+            span = self._joined_part(environ, root, manifest, number, int(together)) if number <= int(count) else None
+        else:
+            count, span = str(len(manifest.segments)), manifest.part(number)
+        large.headers["x-parts-count"] = count
+        if environ["REQUEST_METHOD"] == "HEAD":
+            return _without_body(_head_of(large, span))
+        return partial(large, (span,) if span else ())
+
+    def _joined_part(self, environ: Environ, root: str, manifest: Manifest, number: int, together: int) -> Span | None:
+        """Returns the span of a part in a nested manifest, each of which has `together` parts. Raises SegmentFailed."""
+        index, within = divmod(number - 1, together)
+        place = manifest.part(index + 1)
+        if place is None:
+            return None
+        segment = manifest.segments[index]
+        source = SegmentSource(self._app, environ, "SLO")
+        span = self._inner(source, wsgi_of(root + segment.name), segment.etag).part(within + 1)
+        return None if span is None else Span(place.start + span.start, place.start + span.stop)
+
+    def _body(self, environ: Environ, large: LargeObject) -> Response:
+        if environ["REQUEST_METHOD"] == "HEAD":
+            return Response(HTTPStatus.OK, {**large.headers, "content-length": str(large.size)})
+        spans = asked_spans(environ, large)
+        return whole(large) if spans is None else partial(large, spans)
+
+    def _large(self, environ: Environ, path: ClientPath, result: SubResponse, manifest: Manifest) -> LargeObject:
+        etag = result.headers.get(SLO_ETAG) or manifest.etag
+        source = SegmentSource(self._app, environ, "SLO")
+        settings = self._settings
+        rate_limiter = Pace(
+            settings.rate_limit_under_size, settings.rate_limit_after_segment, settings.rate_limit_segments_per_sec
+        )
+        root = f"/{path.version}/{account_of(result, path)}"
+        return LargeObject(
+            shown(result.headers, etag),
+            meant_etag(environ, result.headers) or etag,
+            manifest.size,
+            lambda span: self._parts(source, root, manifest, span, 1),
+            source,
+            rate_limiter,
+        )
+
+    def _parts(self, source: SegmentSource, root: str, manifest: Manifest, span: Span, depth: int) -> Iterator[Part]:
+        """Yields the parts of a span. `root` is /version/account of the segments. Nested manifests are read on
+        demand."""
+        for segment, used in manifest.cut(span):
+            if segment.data is not None:
+                yield segment.data[used.start : used.stop]
+                continue
+            path = wsgi_of(root + segment.name)
+            if not segment.is_manifest:
+                yield Piece(path, segment.etag, segment.size, used)
+                continue
+            if depth >= DEPTH_MAX:
+                raise SegmentFailed(path, f"manifests are nested more than {DEPTH_MAX} levels deep")
+            inner = self._inner(source, path, segment.etag)
+            yield from self._parts(source, root, inner, used, depth + 1)
+
+    def _inner(self, source: SegmentSource, path: str, etag: str) -> Manifest:
+        """Returns a nested manifest. Raises SegmentFailed unless it has the expected ETag.
+
+        The nested manifests of multipart uploads are cached. They never change, every reader of the object may read
+        them, and clients often read many ranges in succession.
+        """
+        if not is_behind_a_bucket(path):
+            return self._read_inner(source, path, etag)
+        known = self._part_manifests.pop((path, etag), None) or self._read_inner(source, path, etag)
+        if len(self._part_manifests) >= REMEMBERED_MAX:
+            self._part_manifests.pop(next(iter(self._part_manifests)), None)
+        self._part_manifests[path, etag] = known
+        return known
+
+    def _read_inner(self, source: SegmentSource, path: str, etag: str) -> Manifest:
+        """Fetches and verifies a nested manifest. Raises SegmentFailed."""
+        result = source.get(path)
+        if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
+            result.close()
+            raise SegmentFailed(path, f"expected a manifest, but the response was {result.status_line}")
+        try:
+            manifest = Manifest.load(result.read(STORED_BYTES_MAX))
+        except BrokenManifest as error:
+            raise SegmentFailed(path, str(error)) from None
+        if manifest.etag != etag:
+            raise SegmentFailed(path, f"its ETag is {manifest.etag}, but the manifest has {etag}")
+        return manifest
+
+    def _manifest(self, environ: Environ, start_response: StartResponse, *, is_raw: bool) -> Iterable[bytes]:
+        """Responds with the manifest itself, either as stored or in the form that a PUT accepts."""
+        method = environ["REQUEST_METHOD"]
+        if is_raw:
+            environ["REQUEST_METHOD"] = "GET"  # The length of the raw form is only known once it has been built.
+            ask_for_manifests(environ, whole=True)
+        result = call(self._app, environ)
+        environ["REQUEST_METHOD"] = method
+        if not is_manifest(result.header_list):
+            start_response(result.status_line, result.header_list)
+            return result.body
+        headers = {name: value for name, value in shown(result.headers, "").items() if name != "x-manifest-etag"}
+        headers["etag"] = result.headers.get("etag", "")
+        if not is_raw or result.status != HTTPStatus.OK:
+            headers["content-length"] = result.headers.get("content-length", "0")
+            if "content-range" in result.headers:
+                headers["content-range"] = result.headers["content-range"]
+            headers["content-type"] = JSON
+            return Response(result.status, headers, result.body)(environ, start_response)
+        try:
+            body = Manifest.load(result.read(STORED_BYTES_MAX)).dump_raw()
+        except BrokenManifest as error:
+            return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))(environ, start_response)
+        headers["etag"] = hashlib.md5(body, usedforsecurity=False).hexdigest()
+        headers["content-length"] = str(len(body))
+        return Response(HTTPStatus.OK, headers, b"" if method == "HEAD" else body)(environ, start_response)
+
+
+def _part_number(text: str) -> int | None:
+    if not (text.isascii() and text.isdigit()) or len(text) > 9:
+        return None
+    return int(text) or None
+
+
+def _unchanged(result: SubResponse) -> Response:
+    return Response(result.status, result.headers, result.body)
+
+
+def _head_of(large: LargeObject, span: Span | None) -> Response:
+    if span is None:
+        return unsatisfiable(large.headers, large.size)
+    headers = {"content-range": span.content_range(large.size), "content-length": str(span.size)}
+    return Response(HTTPStatus.PARTIAL_CONTENT, {**large.headers, **headers})
+
+
+def _without_body(response: Response) -> Response:
+    if isinstance(response.body, bytes):
+        response.headers.setdefault("content-length", "0")
+        response.body = b""
+    return response

@@ -1,0 +1,402 @@
+"""The symlink filter, for objects that point to other objects. See doc/formats/objects.md.
+
+A symlink is an empty object with its target in system metadata. GET and HEAD follow it by sending the same request to
+the target, with the client's permissions on the target. The status of the link's own response is ignored, because a
+condition or range may have been evaluated against its empty body.
+
+A static link also records the target's ETag, and returns 409 once the target has a different one.
+
+A link that versioning created does not count towards the limit on chained links. Any client that may read such a link
+may follow it into the versions container of the same container.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from urllib.parse import unquote
+
+from objstore.authz.request_parser import keep_plain_read
+from objstore.config.boot import settings_for
+from objstore.config.settings import Settings, number, reads, setting
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import environ_key, is_true
+from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
+from objstore.core.row_etag import joined, split
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import capabilities
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.query import parameter
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.listing_rows import rewritten, taken
+from objstore.middleware.version_names import VERSION_ID, parse_version_name, with_id
+from objstore.wire.container_update import ROW_ETAG
+
+SOURCE = "SYM"
+TARGET = "x-symlink-target"
+TARGET_ACCOUNT = "x-symlink-target-account"
+TARGET_ETAG = "x-symlink-target-etag"
+TARGET_BYTES = "x-symlink-target-bytes"
+_SYSMETA = "x-object-sysmeta-"
+_STORED = {_SYSMETA + name[2:]: name for name in (TARGET, TARGET_ACCOUNT, TARGET_ETAG, TARGET_BYTES)}
+SYS_TARGET, SYS_ACCOUNT, SYS_ETAG, SYS_BYTES = _STORED
+LINK_HEADERS = {shown: stored for stored, shown in _STORED.items()}
+"""Maps each client header that describes a target to the system metadata that stores it."""
+VERSION_PATH = "x-backend-version-name"
+"""The response header that tells the versioning filter which version its link resolved to. The value is a
+percent-encoded name in the versions container."""
+LOOP_EXTEND = _SYSMETA + "symloop-extend"
+ALLOW_RESERVED = _SYSMETA + "allow-reserved-names"
+OVERRIDE_ETAG = ROW_ETAG
+_SYS_TITLE = "X-Object-Sysmeta-Symlink-Target"
+EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
+DEFAULT_TYPE = "application/symlink"
+_HOPS_MAX = 10
+"""The limit on all hops, including the system's links, which do not count towards symloop_max."""
+_ROW_PARAMETERS = ("symlink_target", "symlink_target_account", "symlink_target_etag", "symlink_target_bytes")
+_SLO_SIZE = "x-object-sysmeta-slo-size"
+_LARGE_ETAGS = ("s3_etag", "slo_etag")
+RowEtags = tuple[tuple[str, str], ...]
+"""(name, value) of each ETag that the listing row of a large object has in addition to its MD5."""
+
+
+@dataclass(frozen=True)
+class SymlinkSettings(Settings):
+    symloop_max: int = setting("2", number(1, 10), "Maximum number of chained symlinks that a request follows.")
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """The target of a symlink. The names are text, and `etag` is '' for a dynamic link."""
+
+    account: str
+    container: str
+    obj: str
+    etag: str
+    extends_loop: bool
+    may_be_reserved: bool
+
+    @classmethod
+    def of(cls, headers: dict[str, str], own: ClientPath) -> Link | None:
+        """Returns the target in a stored object's headers, or None if the object is not a symlink."""
+        target = headers.get(SYS_TARGET)
+        if not target:
+            return None
+        container, _, obj = text_of(unquote(target, encoding="latin-1")).partition("/")
+        account = headers.get(SYS_ACCOUNT)
+        return cls(
+            text_of(unquote(account, encoding="latin-1")) if account else own.account or "",
+            container,
+            obj,
+            headers.get(SYS_ETAG, ""),
+            is_true(headers.get(LOOP_EXTEND)),
+            is_true(headers.get(ALLOW_RESERVED)),
+        )
+
+    def path(self, version: str) -> str:
+        return f"/{version}/{self.account}/{self.container}/{self.obj}"
+
+    def is_own_version(self, own: ClientPath) -> bool:
+        """Returns whether the target is in the versions container of the link's own container."""
+        return (
+            self.may_be_reserved
+            and self.account == own.account
+            and self.container == f"{RESERVED}versions{RESERVED}{own.container}"
+        )
+
+    def version_id(self, own: ClientPath) -> str:
+        """Returns the id of the version that the link points to, or '' if the link was not created by versioning."""
+        found = parse_version_name(self.obj) if self.is_own_version(own) else None
+        return found[1] if found is not None else ""
+
+
+class _Refused(Exception):
+    def __init__(self, response: Response) -> None:
+        super().__init__(response.status)
+        self.response = response
+
+
+class Symlink:
+    def __init__(self, app: WSGIApp, settings: SymlinkSettings) -> None:
+        self._app = app
+        self._loop_max = settings.symloop_max
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        method = environ["REQUEST_METHOD"]
+        if method in ("GET", "HEAD"):
+            path = client_path_of(environ)
+            if path is not None and path.obj is not None:
+                return self._read(environ, start_response, path)
+            if path is not None and path.container is not None and method == "GET":
+                root = path.version, path.account or ""
+                return rewritten(
+                    self._app, environ, start_response, b"symlink_target=", lambda row: show_target(row, *root)
+                )
+        elif method in ("PUT", "POST"):
+            path = client_path_of(environ)
+            if path is not None and path.obj is not None:
+                try:
+                    if method == "POST":
+                        return self._post(environ, start_response, path)
+                    if environ_key(TARGET) in environ:
+                        return self._put(environ, start_response, path)
+                    if environ_key(TARGET_ETAG) in environ or environ_key(TARGET_ACCOUNT) in environ:
+                        raise _Refused(_text(HTTPStatus.BAD_REQUEST, "X-Symlink-Target is missing."))
+                except _Refused as refused:
+                    return refused.response(environ, start_response)
+        return self._app(environ, start_response)
+
+    # Following links
+
+    def _read(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        response = call(self._app, environ)
+        if not _is_link(response.header_list):
+            start_response(response.status_line, response.header_list)
+            return response.body
+        if parameter(environ, "symlink") == "get":
+            start_response(response.status_line, _link_headers(response))
+            return response.body
+        try:
+            response, version_headers = self._follow(environ, path, response)
+        except _Refused as refused:
+            return refused.response(environ, start_response)
+        start_response(response.status_line, [*response.header_list, *version_headers])
+        return response.body
+
+    def _follow(
+        self, environ: Environ, path: ClientPath, response: SubResponse
+    ) -> tuple[SubResponse, list[tuple[str, str]]]:
+        """Follows a chain of links. Returns (final response, headers that identify its object). Raises _Refused."""
+        counted, location = 0, ""
+        version_headers: list[tuple[str, str]] = []
+        hop = environ
+        for _ in range(_HOPS_MAX):
+            try:
+                link = Link.of(response.headers, path)
+            except BadRequest:
+                response.discard()
+                raise _Refused(_text(HTTPStatus.CONFLICT, "The target of the symlink is not a valid name.")) from None
+            if link is None:
+                return response, [("Content-Location", location), *version_headers] if location else []
+            response.discard()
+            counted += not link.extends_loop
+            if counted > self._loop_max:
+                break
+            next_path = link.path(path.version)
+            version_id = link.version_id(path)
+            if version_id:
+                # The versioning filter reports the version id of the requested object. For an object that was reached
+                # through another link, the id is reported here.
+                version_headers = version_headers or [
+                    (VERSION_ID, version_id) if location else (VERSION_PATH, quoted(link.obj))
+                ]
+                location = with_id(f"/{path.version}/{path.account}/{path.container}/{path.obj}", version_id)
+            else:
+                location = quoted(next_path)
+            hop = _next_hop(hop, link, path, next_path)
+            response = call(self._app, hop)
+            problem = _static_problem(response, link)
+            if problem:
+                response.discard()
+                raise _Refused(_text(HTTPStatus.CONFLICT, problem, {"content-location": location}))
+            path = client_path_of(hop) or path
+        why = f"Too many levels of symbolic links, maximum allowed is {self._loop_max}"
+        raise _Refused(_text(HTTPStatus.CONFLICT, why))
+
+    # Creating links
+
+    def _put(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        container, obj, account = self._pop_target(environ, path)
+        if Request(environ).has_body():
+            raise _Refused(_text(HTTPStatus.BAD_REQUEST, "Symlink requests require a zero byte body"))
+        etag = environ.pop(environ_key(TARGET_ETAG), "").strip().strip('"')
+        stated_bytes = environ.pop(environ_key(TARGET_BYTES), "")
+        etags: RowEtags = ()
+        stored = {SYS_TARGET: quoted(f"{container}/{obj}")}
+        if account != path.account:
+            stored[SYS_ACCOUNT] = quoted(account)
+        if etag and environ.get(keys.SYNCED) and stated_bytes.isascii() and stated_bytes.isdigit():
+            # Container sync may not read the target, which may also arrive later. Every GET still checks the ETag.
+            stored |= {SYS_ETAG: etag, SYS_BYTES: stated_bytes}
+        elif etag:
+            size, etags = self._checked_target(environ, path, account, container, obj, etag)
+            stored |= {SYS_ETAG: etag, SYS_BYTES: size}
+        elif not environ.get("CONTENT_TYPE"):
+            environ["CONTENT_TYPE"] = DEFAULT_TYPE
+        store_link(environ, stored, etags)
+        return self._app(environ, start_response)
+
+    def _pop_target(self, environ: Environ, path: ClientPath) -> tuple[str, str, str]:
+        """Removes the target headers from the environ and returns (container, object, account). Raises _Refused."""
+        text = environ.pop(environ_key(TARGET))
+        given = environ.pop(environ_key(TARGET_ACCOUNT), "")
+        try:
+            account = text_of(unquote(given, encoding="latin-1")) if given else path.account or ""
+            names = text_of(unquote(text, encoding="latin-1"))
+        except BadRequest as error:
+            raise _Refused(_text(HTTPStatus.PRECONDITION_FAILED, f"X-Symlink-Target: {error.reason}")) from None
+        container, slash, obj = names.partition("/")
+        if not (container and slash and obj):
+            why = "X-Symlink-Target must name an object as container/object"
+            raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, why))
+        if not account or "/" in account:
+            why = "X-Symlink-Target-Account must be the name of an account, without a slash."
+            raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, why))
+        if (account, container, obj) == (path.account, path.container, path.obj):
+            raise _Refused(_text(HTTPStatus.BAD_REQUEST, "Symlink cannot target itself"))
+        return container, obj, account
+
+    def _checked_target(
+        self, environ: Environ, path: ClientPath, account: str, container: str, obj: str, etag: str
+    ) -> tuple[str, RowEtags]:
+        """Verifies that a static link's target exists with this ETag, and returns its (size, row_etags_of()).
+
+        The link gets the target's content type unless the request has one. Raises _Refused.
+        """
+        name = f"/{path.version}/{account}/{container}/{obj}"
+        child = child_environ(
+            environ, "HEAD", wsgi_of(name), source=SOURCE, query="symlink=get", headers={"x-newest": "true"}
+        )
+        response = call(self._app, child)
+        response.discard()
+        headers = response.headers
+        location = {"content-location": quoted(name)}
+        if not response.is_success:
+            known = {name: headers[name] for name in ("www-authenticate",) if name in headers}
+            missing = response.status == HTTPStatus.NOT_FOUND
+            status = HTTPStatus.CONFLICT if missing else response.status
+            raise _Refused(_text(status, "The target of a static link must exist.", location | known))
+        found = _effective_etag(headers)
+        if found != etag:
+            why = f"X-Symlink-Target-Etag: {etag} was given, the target has {found}"
+            raise _Refused(_text(HTTPStatus.CONFLICT, why, location))
+        if not environ.get("CONTENT_TYPE"):
+            given, _, size = headers.get("content-type", "").partition(";swift_bytes=")
+            environ["CONTENT_TYPE"] = given
+            if size:
+                environ[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={size}"
+        size = headers.get(SYS_BYTES) or headers.get(_SLO_SIZE) or headers.get("content-length", "0")
+        return size, row_etags_of(headers)
+
+    def _post(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        """Applies a POST. For a link, the response is a 307 to the target, which the client usually meant to update."""
+        if environ_key(TARGET) in environ:
+            raise _Refused(_text(HTTPStatus.BAD_REQUEST, "A PUT request is required to set a symlink target"))
+        response = call(self._app, environ)
+        link = Link.of(response.headers, path) if _is_link(response.header_list) else None
+        if link is None or not response.is_success:
+            start_response(response.status_line, response.header_list)
+            return response.body
+        response.discard()
+        why = "The requested POST was applied to a symlink. POST directly to the target to apply requested metadata."
+        private = {name: value for name, value in response.headers.items() if name.startswith(_SYSMETA)}
+        target = {"location": quoted(link.path(path.version))}
+        if link.etag:
+            target[TARGET_ETAG] = link.etag  # The target may have been replaced since the link was created.
+        return page(HTTPStatus.TEMPORARY_REDIRECT, why, private | target)(environ, start_response)
+
+
+def row_etags_of(headers: Mapping[str, str]) -> RowEtags:
+    """Returns the listing ETags of a static large object or of a link to one, or () for any other object."""
+    return row_etags(headers.get(OVERRIDE_ETAG, ""))
+
+
+def row_etags(text: str) -> RowEtags:
+    """Returns the large-object ETags in the etag column of a listing row."""
+    parameters = split(text)[1]
+    return tuple([(name, parameters[name]) for name in _LARGE_ETAGS if name in parameters])
+
+
+def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -> None:
+    """Makes a PUT store a symlink.
+
+    stored: The link's system metadata, under names such as SYS_TARGET.
+    etags: The listing ETags of a static link's target, for the link's own row.
+    """
+    for name, value in stored.items():
+        environ[environ_key(name)] = value
+    row = [(name[len(_SYSMETA) :].replace("-", "_"), stored[name]) for name in _STORED if name in stored]
+    row += etags
+    environ[environ_key(OVERRIDE_ETAG)] = joined(EMPTY_ETAG, row)
+
+
+def show_target(row: Row, version: str, account: str) -> None:
+    """Converts the listing row of a link to the form that clients see."""
+    found = taken(row, _ROW_PARAMETERS)
+    if "symlink_target" not in found:
+        return
+    owner = found.get("symlink_target_account") or quoted(account)
+    row["symlink_path"] = f"/{version}/{owner}/{found['symlink_target']}"
+    if "symlink_target_etag" in found:
+        row["symlink_etag"] = found["symlink_target_etag"]
+    if found.get("symlink_target_bytes", "").isdigit():
+        row["symlink_bytes"] = int(found["symlink_target_bytes"])
+
+
+def _is_link(headers: list[tuple[str, str]]) -> bool:
+    """Returns whether a response is for a symlink. This runs for every GET, so the proxy's title case is tried
+    first."""
+    for name, _ in headers:
+        if len(name) == 31 and (name == _SYS_TITLE or name.lower() == SYS_TARGET):
+            return True
+    return False
+
+
+def _link_headers(response: SubResponse) -> list[tuple[str, str]]:
+    """Returns the headers of a link itself, with its target under the names that a PUT accepts."""
+    found = []
+    for name, value in response.header_list:
+        lower = name.lower()
+        if lower == "content-type":
+            value = value.partition(";swift_bytes=")[0]
+        if lower not in _STORED:
+            found.append((name, value))
+    headers = response.headers
+    return [*found, *((shown.title(), headers[stored]) for stored, shown in _STORED.items() if stored in headers)]
+
+
+def _next_hop(hop: Environ, link: Link, path: ClientPath, next_path: str) -> Environ:
+    """Returns the request for the next hop. A pre-authorization for the link's path does not extend to the target."""
+    child = {**hop, "PATH_INFO": wsgi_of(next_path)}
+    for key in (keys.AUTHORIZE_OVERRIDE, keys.ACL, keys.PATH, "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"):
+        child.pop(key, None)
+    if link.may_be_reserved:
+        child["HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"] = "true"
+    if link.is_own_version(path):
+        child[keys.AUTHORIZE_OVERRIDE] = True
+    elif link.container and link.obj:
+        keep_plain_read(child)  # A version id in the request named a version of the link, not of its target.
+    child.setdefault(keys.SOURCE, SOURCE)
+    return child
+
+
+def _static_problem(response: SubResponse, link: Link) -> str:
+    """Returns the reason why the target of a static link does not match, or ''.
+
+    A response without an ETag, such as a denial, is not a mismatch.
+    """
+    headers = response.headers
+    if not link.etag or "etag" not in headers:
+        return ""
+    found = _effective_etag(headers)
+    return "" if found == link.etag else f"Object Etag {found} does not match X-Symlink-Target-Etag header {link.etag}"
+
+
+def _effective_etag(headers: dict[str, str]) -> str:
+    """Returns the ETag that a static link to this object must name. For a static link, that is its target's ETag."""
+    return headers.get(SYS_ETAG) or headers.get(TARGET_ETAG) or headers.get("etag", "").strip('"')
+
+
+def _text(status: int, why: str, headers: dict[str, str] | None = None) -> Response:
+    return Response(status, {"content-type": "text/plain", **(headers or {})}, why.encode("utf-8", "replace"))
+
+
+@reads(SymlinkSettings)
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Symlink]:
+    settings = settings_for(SymlinkSettings, global_conf, local_conf)
+    capabilities.register("symlink", symloop_max=settings.symloop_max, static_links=True)
+    return lambda app: Symlink(app, settings)

@@ -1,0 +1,180 @@
+"""Access to a bucket's hidden container of multipart uploads, and its cleanup when an object or the bucket is deleted.
+
+This code runs directly below the slo filter, so that it sees the stored manifests for requests of both APIs. A bucket
+without uploads is recognized from its cached container info and needs no further work.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable
+
+from objstore.authz.check import denial
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath, is_reserved, wsgi_of
+from objstore.core.uploads import BUCKET_FLAG, bucket_of, hidden_container, parse_upload
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, Hidden, InfoService, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.subrequest import call
+from objstore.middleware.objects.uploads.cleanup import Leftovers, Unsure
+from objstore.middleware.objects.versioning.archive import Unlisted, internal
+from objstore.middleware.objects.versioning.objects import asked_id, is_enabled
+from objstore.wire.request import POLICY_INDEX
+
+_log = logging.getLogger("objstore.uploads")
+SOURCE = "UPLOADS"
+_BYTES = "x-container-bytes-used"
+_FLAG = f"x-container-sysmeta-{BUCKET_FLAG}"
+
+
+class BucketUploads:
+    """The handler for buckets that have multipart uploads. `app` is the rest of the pipeline."""
+
+    def __init__(self, app: WSGIApp) -> None:
+        self._app = app
+        self._cleanup = Leftovers(app)
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        method = environ["REQUEST_METHOD"]
+        hidden: Hidden | None = environ.get(keys.HIDDEN)
+        path = client_path_of(environ)
+        if path is None or path.container is None:
+            return self._app(environ, start_response)
+        if hidden is None and path.obj is not None and method not in ("PUT", "DELETE"):
+            return self._app(environ, start_response)  # The common case: an object read.
+        if is_reserved(path.container):
+            return self._system_request(environ, start_response, path, method)
+        if hidden is None and path.obj is None and method in ("GET", "HEAD"):
+            return self._app(environ, self._with_all_bytes(environ, start_response, path))
+        info = self._info(environ, path)
+        if hidden is not None:
+            return self._forward_to_hidden(environ, start_response, path, info, hidden)
+        if info.sysmeta.get(BUCKET_FLAG):
+            if path.obj is None:
+                if method == "DELETE":
+                    return self._delete_bucket(environ, start_response, path)
+            elif method in ("PUT", "DELETE"):
+                return self._replace(environ, start_response, path, info)
+        return self._app(environ, start_response)
+
+    def _info(self, environ: Environ, path: ClientPath) -> ContainerInfo:
+        assert path.account is not None and path.container is not None
+        infos: InfoService = environ[keys.INFO]
+        return infos.container(environ, path.account, path.container)
+
+    # The hidden container
+
+    def _system_request(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, method: str
+    ) -> Iterable[bytes]:
+        """Handles a system request for a reserved container.
+
+        A DELETE of an upload also deletes its parts, unless an object needs them.
+        """
+        bucket = bucket_of(path.container or "")
+        if method != "DELETE" or bucket is None or path.obj is None or parse_upload(path.obj) is None:
+            return self._app(environ, start_response)
+        path = path._replace(container=bucket)
+        return self._cleanup.end(environ, path, self._info(environ, path), path.obj or "")(environ, start_response)
+
+    def _forward_to_hidden(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, hidden: Hidden
+    ) -> Iterable[bytes]:
+        """Handles an S3 request for the hidden container. It needs permission to write to the bucket, or to list it."""
+        is_list = path.obj is None and environ["REQUEST_METHOD"] == "GET"
+        refused = denial(Request(environ), info.read_acl if is_list else info.write_acl, info)
+        if refused is None and environ["REQUEST_METHOD"] == "PUT" and not info.sysmeta.get(BUCKET_FLAG):
+            refused = self._prepare(environ, path, info)
+        if refused is not None:
+            return refused(environ, start_response)
+        if hidden.takes_parts:
+            return self._cleanup.end(environ, path, info, hidden.name)(environ, start_response)
+        place = f"/{path.version}/{path.account}/{hidden_container(path.container or '')}"
+        child = {
+            **environ,
+            "PATH_INFO": wsgi_of(f"{place}/{hidden.name}" if hidden.name else place),
+            "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES": "true",
+            keys.AUTHORIZE_OVERRIDE: True,
+            keys.SOURCE: SOURCE,
+        }
+        for key in (keys.ACL, keys.HIDDEN, keys.PATH):
+            child.pop(key, None)
+        return self._app(child, start_response)
+
+    def _prepare(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> Response | None:
+        """Creates the hidden container and then flags the bucket. Returns an error response if either step fails."""
+        hidden = _hidden_path(path)
+        created = call(self._app, internal(environ, "PUT", hidden, **{POLICY_INDEX: str(info.policy_index)}))
+        created.discard()
+        if created.is_success:
+            bucket = wsgi_of(f"/{path.version}/{path.account}/{path.container}")
+            flagged = call(self._app, internal(environ, "POST", bucket, **{_FLAG: "true"}))
+            flagged.discard()
+            if flagged.is_success:
+                return None
+        return plain(
+            HTTPStatus.SERVICE_UNAVAILABLE, "The container for uploads could not be created. Please try again."
+        )
+
+    # The bucket itself
+
+    def _with_all_bytes(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> StartResponse:
+        """Wraps start_response to add the size of the parts to the bucket's bytes used."""
+
+        def start(status: str, headers: list[tuple[str, str]], *exc_info: object) -> object:
+            if any(name.lower() == _FLAG for name, _ in headers):
+                extra = bytes_behind(environ, path, fresh=environ["REQUEST_METHOD"] == "HEAD")
+                headers = [
+                    (name, str(int(value) + extra) if name.lower() == _BYTES and value.isdigit() else value)
+                    for name, value in headers
+                ]
+            return start_response(status, headers, *exc_info)
+
+        return start
+
+    def _delete_bucket(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        """Deletes a bucket and aborts its uploads. As in S3, uploads in progress do not prevent the deletion."""
+        response = call(self._app, environ)
+        if response.is_success:
+            try:
+                self._cleanup.clear(environ, path)
+            except Unlisted as error:
+                _log.warning(
+                    "bucket=%r: cannot delete the uploads of the deleted bucket: %s", environ["PATH_INFO"], error
+                )
+        start_response(response.status_line, response.header_list)
+        return response.body
+
+    # The bucket's objects
+
+    def _replace(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        """Forwards a PUT or DELETE, and then releases the parts of the object that it replaced."""
+        if is_enabled(info) and not asked_id(environ):
+            return self._app(environ, start_response)  # The old object remains as a version.
+        before = self._cleanup.made_by(environ, has_versions=bool(info.sysmeta.get("versions-container")))
+        response = call(self._app, environ)
+        if before is not None and response.is_success:
+            try:
+                self._cleanup.release(environ, path, info, before)
+            except (Unsure, Unlisted) as error:
+                _log.warning(
+                    "path=%r upload=%s: the parts were not deleted: %s", environ["PATH_INFO"], before.upload, error
+                )
+        start_response(response.status_line, response.header_list)
+        return response.body
+
+
+def bytes_behind(environ: Environ, path: ClientPath, *, fresh: bool) -> int:
+    """Returns the size of a bucket's uploads in progress and of the parts of its objects."""
+    assert path.account is not None and path.container is not None
+    infos: InfoService = environ[keys.INFO]
+    return infos.container(environ, path.account, hidden_container(path.container), fresh=fresh).bytes_used
+
+
+def _hidden_path(path: ClientPath) -> str:
+    return wsgi_of(f"/{path.version}/{path.account}/{hidden_container(path.container or '')}")

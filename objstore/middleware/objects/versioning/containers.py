@@ -1,0 +1,377 @@
+"""Container requests for versioning: enabling and disabling it, the headers that report it, and listings.
+
+The hidden versions container is created before the container's metadata refers to it, and is only deleted when both
+containers are empty. See doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
+from urllib.parse import urlencode
+
+from objstore.authz.bucket_access import POLICY
+from objstore.authz.check import denial, is_owner
+from objstore.authz.request_parser import keep_operation
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import is_true
+from objstore.core.info import ContainerInfo
+from objstore.core.limits import Limits
+from objstore.core.names import RESERVED, ClientPath, quoted, wsgi_of
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.listing_rows import Row, rows_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page, plain
+from objstore.http.wsgi.subrequest import call
+from objstore.middleware.listing_rows import is_json_listing, rewritten, send_listing, taken
+from objstore.middleware.objects.versioning.archive import internal
+from objstore.middleware.objects.versioning.legacy import HISTORY, STACK, container_named, location_of
+from objstore.middleware.objects.versioning.listing import merged, show_current
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.middleware.version_names import AFTER_IDS, NULL, NULL_PARAMETER, parse_id, versions_container
+from objstore.wire.request import POLICY_INDEX
+
+_ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"
+_SYS_ENABLED, _SYS_CONTAINER = "X-Container-Sysmeta-Versions-Enabled", "X-Container-Sysmeta-Versions-Container"
+_SYS_LOCATION, _SYS_MODE = "X-Container-Sysmeta-Versions-Location", "X-Container-Sysmeta-Versions-Mode"
+_LOCATION_KEYS = {"HTTP_X_VERSIONS_LOCATION": STACK, "HTTP_X_HISTORY_LOCATION": HISTORY}
+_REMOVAL_KEYS = ("HTTP_X_REMOVE_VERSIONS_LOCATION", "HTTP_X_REMOVE_HISTORY_LOCATION")
+_ID_CHARACTERS = frozenset("0123456789._abcdef")
+"""The characters that occur in inverted timestamps."""
+_LAST_CHARACTER = "\U0010ffff"
+_PAGES_MAX = 10_000
+
+
+class _Refused(Exception):
+    def __init__(self, response: Response) -> None:
+        super().__init__(response.status)
+        self.response = response
+
+
+def asks_for_versions(environ: Environ) -> bool:
+    """Returns whether a container PUT or POST has any versioning header."""
+    return any(key in environ for key in (_ENABLED_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
+
+
+class ContainerVersions:
+    def __init__(self, app: WSGIApp, settings: VersionedWritesSettings, limits: Limits) -> None:
+        self._app = app
+        self._settings = settings
+        self._limits = limits
+
+    # Enabling and disabling
+
+    def change(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        """Handles a PUT or POST that has versioning headers."""
+        try:
+            self._convert_location(environ, path, info)
+            requested = environ.pop(_ENABLED_KEY, None)
+            if requested is None:
+                return self._app(environ, start_response)
+            return self._switch(environ, start_response, path, info, is_on=is_true(requested))
+        except _Refused as refused:
+            return refused.response(environ, start_response)
+
+    def _convert_location(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> None:
+        """Converts X-Versions-Location and X-History-Location to system metadata. Raises _Refused."""
+        given = {mode: environ.pop(key) for key, mode in _LOCATION_KEYS.items() if key in environ}
+        is_removed = any([environ.pop(key, None) is not None for key in _REMOVAL_KEYS])
+        if not given and not is_removed:
+            return
+        if len(given) > 1:
+            why = "Only one of X-Versions-Location or X-History-Location may be specified"
+            raise _Refused(_text(HTTPStatus.BAD_REQUEST, why))
+        mode, location = next(iter(given.items()), ("", ""))
+        if location:
+            if not self._settings.allow_versioned_writes:
+                raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Versioned Writes is disabled"))
+            if _ENABLED_KEY in environ or info.sysmeta.get("versions-container"):
+                why = "A container cannot have both X-Versions-Enabled and X-Versions-Location."
+                raise _Refused(page(HTTPStatus.BAD_REQUEST, why))
+            archive = container_named(location)
+            if "/" in location or archive is None:
+                raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Expected the name of a container, without '/'"))
+            _check_archive(environ, info, environ[keys.INFO].container(environ, path.account, archive))
+        environ[_key(_SYS_LOCATION)] = location
+        environ[_key(_SYS_MODE)] = mode if location else ""
+        if info.versions:
+            # Remove the form in which the oldest Swift releases stored it.
+            environ["HTTP_X_REMOVE_VERSIONS_LOCATION"] = "true"
+
+    def _switch(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, *, is_on: bool
+    ) -> Iterable[bytes]:
+        if not self._settings.allow_object_versioning:
+            raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Object versioning is disabled"))
+        if location_of(info) or environ.get(_key(_SYS_LOCATION)):
+            why = "This container already archives versions in another container. Remove X-Versions-Location first."
+            raise _Refused(page(HTTPStatus.BAD_REQUEST, why))
+        denied = denial(Request(environ))
+        if denied is not None:
+            raise _Refused(denied)
+        if not (is_on or keys.S3_REQUEST in environ):
+            environ[_key(_SYS_ENABLED)] = "False"
+            return self._app(environ, start_response)
+        if environ["REQUEST_METHOD"] == "PUT":
+            return self._create_versioned(environ, start_response, path)
+        if info.exists:
+            # In S3, a bucket with suspended versioning also needs the hidden container, for delete markers.
+            self._create_hidden(environ, path, info.policy_index)
+            self._set_enabled(environ, path, is_on=is_on)
+        return self._app(environ, start_response)
+
+    def _create_versioned(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        """Creates the container, then the hidden container with the same storage policy, and then enables
+        versioning."""
+        response = call(self._app, environ)
+        if response.is_success:
+            info = environ[keys.INFO].container(environ, path.account, path.container)
+            self._create_hidden(environ, path, info.policy_index)
+            post = internal(environ, "POST", environ["PATH_INFO"])
+            self._set_enabled(post, path)
+            posted = call(self._app, post)
+            posted.discard()
+            if not posted.is_success:
+                response.close()
+                raise _Refused(_unavailable("The container was created, but versioning could not be enabled."))
+        start_response(response.status_line, response.header_list)
+        return response.body
+
+    def _create_hidden(self, environ: Environ, path: ClientPath, policy_index: int) -> None:
+        """Creates the hidden container. Raises _Refused."""
+        put = internal(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
+        response = call(self._app, put)
+        text = response.read(65536)
+        if response.status == HTTPStatus.BAD_REQUEST:
+            raise _Refused(Response(response.status, response.headers, text))
+        if not response.is_success:
+            raise _Refused(_unavailable("The versions container could not be created."))
+
+    def _set_enabled(self, environ: Environ, path: ClientPath, *, is_on: bool = True) -> None:
+        environ[_key(_SYS_ENABLED)] = str(is_on)
+        environ[_key(_SYS_CONTAINER)] = quoted(versions_container(path.container or ""))
+
+    # Removal
+
+    def delete(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
+        """Deletes a container that has a hidden container. The hidden one is deleted first, and only if both are
+        empty."""
+        denied = denial(Request(environ))
+        if denied is not None:
+            return denied(environ, start_response)
+        own = call(self._app, internal(environ, "HEAD", environ["PATH_INFO"], x_newest="true"))
+        own.discard()
+        if own.is_success and own.headers.get("x-container-object-count") == "0":
+            hidden = call(self._app, internal(environ, "DELETE", _hidden_path(path)))
+            hidden.discard()
+            if hidden.status == HTTPStatus.CONFLICT:
+                return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")(
+                    environ, start_response
+                )
+            if not (hidden.is_success or hidden.status == HTTPStatus.NOT_FOUND):
+                return _unavailable("The versions container could not be deleted.")(environ, start_response)
+        return self._app(environ, start_response)
+
+    # Reading
+
+    def read(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        request = Request(environ)
+        if environ["REQUEST_METHOD"] == "GET" and "versions" in request.query:
+            keep_operation(environ)  # The listing of the current objects below has no `versions` parameter.
+            try:
+                return self._list(environ, self._with_totals(environ, start_response, path, info), path, info)
+            except BadRequest as error:
+                return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
+        start = self._with_totals(environ, start_response, path, info)
+        if environ["REQUEST_METHOD"] == "GET" and info.sysmeta.get("versions-container"):
+            account, container, is_s3 = path.account or "", path.container or "", keys.S3_REQUEST in environ
+            return rewritten(
+                self._app,
+                environ,
+                start,
+                b"symlink_path",
+                lambda row: show_current(row, path.version, account, container, has_own_time=is_s3),
+            )
+        return self._app(environ, start)
+
+    def _with_totals(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> StartResponse:
+        """Wraps start_response to show the versioning state and to add the size of the versions to the bytes used."""
+
+        def start(status: str, headers: list[tuple[str, str]], *exc_info: object) -> object:
+            known = {name.lower(): value for name, value in headers}
+            shown = []
+            if status[:1] == "2":
+                enabled = known.get(_SYS_ENABLED.lower())
+                if enabled:
+                    shown.append(("X-Versions-Enabled", enabled))
+                location, mode = known.get(_SYS_LOCATION.lower()), known.get(_SYS_MODE.lower())
+                if location:
+                    shown.append(("X-History-Location" if mode == HISTORY else "X-Versions-Location", location))
+                    headers = [pair for pair in headers if pair[0].lower() != "x-versions-location"]
+                if known.get(_SYS_CONTAINER.lower()):
+                    extra = self._hidden_bytes(environ, path)
+                    headers = [_with_bytes(name, value, extra) for name, value in headers]
+            return start_response(status, [*headers, *shown], *exc_info)
+
+        return start
+
+    def _hidden_bytes(self, environ: Environ, path: ClientPath) -> int:
+        response = call(self._app, internal(environ, "HEAD", _hidden_path(path)))
+        response.discard()
+        text = response.headers.get("x-container-bytes-used", "")
+        return int(text) if response.is_success and text.isdigit() else 0
+
+    def _list(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        """Lists all versions of all objects, by merging the rows of the container and of its hidden container.
+
+        For S3, the null version has the id `null` wherever it is stored. Its row then has `position`, the
+        version_marker with which to continue after it. Raises BadRequest.
+        """
+        is_s3 = keys.S3_REQUEST in environ
+        query = dict(Request(environ).query)
+        marker, version_marker = query.get("marker", ""), query.pop("version_marker", "")
+        hidden_query = _hidden_query(query, version_marker)
+        query.pop("versions")
+        response = call(self._app, {**environ, "QUERY_STRING": _encoded(query), keys.TAKES_ROWS: True})
+        if not is_json_listing(response):
+            start_response(response.status_line, response.header_list)
+            return response.body
+        current = rows_of(response)
+        for row in current:
+            row.setdefault("symlink_path", "")
+        has_versions = info.sysmeta.get("versions-container")
+        page_limit = self._limits.container_listing_limit
+        limit = query.get("limit", "")
+        count = int(limit[:20]) if limit.isascii() and limit.isdigit() else page_limit
+        reverse = is_true(query.get("reverse"))
+        versions = list(islice(self._hidden_rows(environ, path, hidden_query), count)) if has_versions else []
+        after = marker if version_marker and (is_s3 or version_marker != NULL) and not reverse else ""
+        rows = merged(current, versions, path.container or "", min(count, page_limit), reverse=reverse, after=after)
+        for row in rows:
+            if not row.get("symlink_path", True):
+                del row["symlink_path"]
+            if taken(row, (NULL_PARAMETER,)) and is_s3:
+                row["position"], row["version_id"] = row["version_id"], NULL
+        return send_listing(response, rows, environ, start_response)
+
+    def _hidden_rows(self, environ: Environ, path: ClientPath, query: dict[str, str]) -> Iterator[Row]:
+        """Yields rows of the hidden container: at least as many as the query requests, if there are that many.
+
+        If the delimiter could occur in the version ids that follow the names, it is applied here, to the names only.
+        """
+        delimiter = query.get("delimiter", "")
+        if not delimiter or set(delimiter) - _ID_CHARACTERS:
+            yield from self._hidden_page(environ, path, query)
+            return
+        query = {name: value for name, value in query.items() if name != "delimiter"}
+        subdir = query.get("marker", "")  # Do not repeat a subdirectory that ended the previous page.
+        for _ in range(_PAGES_MAX):
+            rows = self._hidden_page(environ, path, query)
+            for row in rows:
+                name = row["name"].rpartition(RESERVED)[0]
+                end = name.find(delimiter, len(query["prefix"]))
+                if end < 0:
+                    yield row
+                elif name[: end + len(delimiter)] != subdir:
+                    subdir = name[: end + len(delimiter)]
+                    yield {"subdir": subdir}
+            if not rows:
+                return
+            last = rows[-1]["name"]
+            is_within = subdir and last.startswith(subdir) and not is_true(query.get("reverse"))
+            query["marker"] = subdir + _LAST_CHARACTER if is_within else last
+        raise BadRequest("The versions could not be listed with this delimiter.")
+
+    def _hidden_page(self, environ: Environ, path: ClientPath, query: dict[str, str]) -> list[Row]:
+        response = call(self._app, internal(environ, "GET", _hidden_path(path), _encoded(query)))
+        if not is_json_listing(response):
+            response.discard()
+            if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
+                return []
+            raise BadRequest("The versions could not be listed; please try again.")
+        return rows_of(response)
+
+
+def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
+    """Raises _Refused if the container or its archive has a bucket policy and the client is not an account owner.
+
+    The system copies objects to an archive regardless of any policy, so only an owner may connect such containers.
+    """
+    if any(each.sysmeta.get(POLICY) for each in containers):
+        denied = denial(Request(environ))
+        if denied is None and not is_owner(Request(environ)):
+            why = "One of the two containers has a bucket policy, so only an owner of the account may set this."
+            denied = page(HTTPStatus.FORBIDDEN, why)
+        if denied is not None:
+            raise _Refused(denied)
+
+
+def _hidden_query(query: Mapping[str, str], version_marker: str) -> dict[str, str]:
+    r"""Translates the parameters of a versions listing for the hidden container. Raises BadRequest.
+
+    The hidden container stores a version as `\0name\0id`, newest first.
+
+    version_marker: A version id, or NULL for an object that has none.
+    """
+    marker = query.get("marker", "")
+    at = parse_id(version_marker) if version_marker else None
+    if version_marker and not marker:
+        raise BadRequest("version_marker needs a marker")
+    reverse = is_true(query.get("reverse"))
+    hidden = {name: value for name, value in query.items() if name != "versions"}
+    if marker:
+        end = "" if reverse else AFTER_IDS
+        if version_marker == NULL:
+            end = AFTER_IDS if reverse else ""
+        elif at is not None:
+            end = at.inverted().internal
+        is_subdir = not version_marker and _is_subdir(marker, query.get("prefix", ""), query.get("delimiter", ""))
+        hidden["marker"] = f"\0{marker}" if is_subdir else f"\0{marker}\0{end}"
+    if query.get("end_marker"):
+        hidden["end_marker"] = f"\0{query['end_marker']}" + (f"\0{AFTER_IDS}" if reverse else "")
+    hidden["prefix"] = "\0" + query.get("prefix", "")
+    return hidden
+
+
+def _is_subdir(marker: str, prefix: str, delimiter: str) -> bool:
+    """Returns whether the marker is a subdirectory, in which case the listing continues after all of its contents."""
+    if not (delimiter and marker.startswith(prefix)):
+        return False
+    end = marker.find(delimiter, len(prefix))
+    return end >= 0 and end + len(delimiter) == len(marker)
+
+
+def _encoded(query: dict[str, str]) -> str:
+    return urlencode(query, errors="surrogateescape")
+
+
+def _key(name: str) -> str:
+    return "HTTP_" + name.upper().replace("-", "_")
+
+
+def _hidden_path(path: ClientPath) -> str:
+    return wsgi_of(f"/{path.version}/{path.account}/{versions_container(path.container or '')}")
+
+
+def _with_bytes(name: str, value: str, extra: int) -> tuple[str, str]:
+    if name.lower() == "x-container-bytes-used" and value.isdigit():
+        return name, str(int(value) + extra)
+    return name, value
+
+
+def _text(status: int, why: str) -> Response:
+    return Response(status, {"content-type": "text/plain"}, why.encode())
+
+
+def _unavailable(why: str) -> Response:
+    return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"{why} Please try again.")

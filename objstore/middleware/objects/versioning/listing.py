@@ -1,0 +1,121 @@
+"""The ?versions listing, which merges the rows of a container and of its hidden container, newest version first.
+
+A symlink in the container identifies the current version. An object there that is not such a link is the version
+`null`. If there is neither, the newest version is current if it is a delete marker.
+
+This module does no I/O.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from typing import Any
+from urllib.parse import unquote
+
+from objstore.core.row_etag import joined, split
+from objstore.core.timestamp import Timestamp
+from objstore.middleware.version_names import (
+    NULL,
+    inverted_id,
+    is_deleted,
+    is_plain_time,
+    parse_version_name,
+    quoted_versions,
+    versions_container,
+    with_id,
+)
+
+Row = dict[str, Any]
+
+
+def version_of_row(row: Row, container: str) -> str | None:
+    """Returns the id of the version to which a container row (as the symlink filter returns it) links, or None."""
+    path = row.get("symlink_path", "")
+    if not path:
+        return None
+    # This runs for each row. Comparing the path in the form that versioning writes takes a third of the time.
+    root, is_own, inverted = path.partition(quoted_versions(container, row["name"]))
+    if is_own and root.count("/") == 2 and is_plain_time(inverted):
+        return inverted_id(inverted)
+    location = unquote(path, errors="surrogateescape")
+    parts = location.split("/", 4)
+    if len(parts) < 5 or parts[3] != versions_container(container):
+        return None
+    found = parse_version_name(parts[4])
+    return found[1] if found is not None and found[0] == row.get("name") else None
+
+
+def show_current(row: Row, version: str, account: str, container: str, *, has_own_time: bool = False) -> None:
+    """Rewrites the row of a version link in an ordinary listing, so that it describes the object that clients see.
+
+    has_own_time: Show the version's timestamp, which differs from the link's if the version was restored.
+    """
+    version_id = version_of_row(row, container)
+    if version_id is None:
+        return
+    etag = row.pop("symlink_etag", row["hash"])
+    row["hash"] = joined(etag, split(row["hash"])[1]) if ";" in row["hash"] else etag
+    row["bytes"] = row["bytes"] or row.get("symlink_bytes", 0)
+    row.pop("symlink_bytes", None)
+    row["symlink_path"] = with_id(f"/{version}/{account}/{container}/{row['name']}", version_id)
+    row["version_symlink"] = True
+    if has_own_time:
+        row["last_modified"] = Timestamp.parse(version_id).isoformat
+
+
+def merged(
+    current: Sequence[Row], versions: Sequence[Row], container: str, limit: int, *, reverse: bool, after: str
+) -> list[Row]:
+    """Merges the rows of a container and of its hidden container.
+
+    current: The rows of the container, in listing order.
+    versions: The rows of the hidden container, in listing order.
+    after: The name among whose versions the listing starts, so that its first row is not its newest version, or ''.
+    """
+    links = {row["name"]: version_of_row(row, container) or NULL for row in current if "subdir" not in row}
+    subdirs = {row["subdir"] for row in current if "subdir" in row}
+    items = [*_current_items(current, links), *_version_items(versions, links, subdirs, after, reverse=reverse)]
+    items.sort(key=lambda item: item[:2], reverse=reverse)
+    return [row for _, _, row in items[:limit]]
+
+
+_Item = tuple[str, int, Row]
+"""(name, position among the rows of that name, row)."""
+
+
+def _current_items(current: Iterable[Row], links: Mapping[str, str]) -> Iterator[_Item]:
+    """Yields the subdirectories, and the objects that are not links to a version."""
+    for row in current:
+        if "subdir" in row:
+            yield row["subdir"], 0, row
+        elif links[row["name"]] == NULL:
+            yield row["name"], -1, {**row, "version_id": NULL, "is_latest": True}
+
+
+def _version_items(
+    versions: Sequence[Row], links: Mapping[str, str], subdirs: Set[str], after: str, *, reverse: bool
+) -> Iterator[_Item]:
+    """Yields the rows of the hidden container as versions.
+
+    links: The id of the current version, by object name.
+    subdirs: The subdirectories that are already listed.
+    """
+    seen = set(subdirs)
+    newest = {after} if after else set()
+    for position, row in enumerate(reversed(versions) if reverse else versions):
+        if "subdir" in row:
+            name = row["subdir"].removeprefix("\0")
+            if name not in seen:
+                seen.add(name)
+                yield name, position, {"subdir": name}
+            continue
+        parsed = parse_version_name(row["name"])
+        if parsed is None:
+            continue
+        name, version_id = parsed
+        if name in links:
+            is_latest = links[name] == version_id
+        else:
+            is_latest = name not in newest and is_deleted(row.get("content_type", ""))
+        newest.add(name)
+        yield name, position, {**row, "name": name, "is_latest": is_latest, "version_id": version_id}

@@ -1,0 +1,541 @@
+"""Object requests of the object versioning API. See doc/formats/objects.md.
+
+The data of every version is in the hidden container, and the object itself is a symlink to the current version. A PUT
+has three steps:
+
+1. The new data is stored as a version.
+2. If the current object is not yet a version, it is copied to one.
+3. The link is pointed at the new version.
+
+Nothing is therefore replaced before it has a copy, and a refused PUT leaves no version. At worst, a crash leaves a
+version that no link points to.
+
+A DELETE stores a delete marker in the same way and then removes the link.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from urllib.parse import unquote
+
+from objstore.authz.check import denial, side_effect_denial
+from objstore.authz.request_parser import VERSION_PARAMETER, requested_version, sets_expiry
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import environ_key, is_true
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi import query
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page, plain
+from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.middleware.objects.symlink import (
+    ALLOW_RESERVED,
+    EMPTY_ETAG,
+    LOOP_EXTEND,
+    OVERRIDE_ETAG,
+    SYS_BYTES,
+    SYS_ETAG,
+    SYS_TARGET,
+    VERSION_PATH,
+    Link,
+    RowEtags,
+    row_etags,
+    row_etags_of,
+    store_link,
+)
+from objstore.middleware.objects.versioning.archive import SOURCE, internal, mark_null, read_current, store
+from objstore.middleware.version_names import (
+    DELETED_PARAMETER,
+    DELETED_TYPE,
+    NULL,
+    VERSION_ID,
+    following,
+    is_deleted,
+    parse_id,
+    parse_version_name,
+    version_name,
+    versions_container,
+    with_id,
+)
+from objstore.runtime.clock import Clock
+from objstore.runtime.media_types import guess_media_type
+from objstore.wire.object_read import CHANGED
+
+CURRENT_ID = "X-Object-Current-Version-Id"
+VERSIONS_SYMLINK = "x-object-sysmeta-versions-symlink"
+_ALLOW_RESERVED_KEY = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
+_LINK_KEYS = (keys.CONDITION, "HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
+_NOT_STORED = (HTTPStatus.BAD_REQUEST, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.CONFLICT)
+_OBJECT_STATUSES = frozenset(
+    {
+        HTTPStatus.OK,
+        HTTPStatus.PARTIAL_CONTENT,
+        HTTPStatus.NOT_MODIFIED,
+        HTTPStatus.NOT_FOUND,
+        HTTPStatus.PRECONDITION_FAILED,
+        HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
+    }
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """A stored version, as its link describes it. `etag` and `size` are those of the stored bytes, even for a
+    manifest."""
+
+    at: Timestamp
+    etag: str
+    size: int
+    content_type: str
+    row_etags: RowEtags = ()
+
+    @property
+    def is_marker(self) -> bool:
+        return is_deleted(self.content_type)
+
+
+@dataclass(frozen=True, slots=True)
+class Current:
+    """The state of an object under its own name.
+
+    version: The version that its link points to, or None if it is not such a link.
+    stamp: The timestamp of the link, the object or its deletion, if known.
+    """
+
+    is_there: bool
+    version: Timestamp | None
+    stamp: Timestamp
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the object exists and is not a link to a version."""
+        return self.is_there and self.version is None
+
+
+class Refused(Exception):
+    def __init__(self, response: Response) -> None:
+        super().__init__(response.status)
+        self.response = response
+
+
+class ObjectVersions:
+    def __init__(self, app: WSGIApp, clock: Clock) -> None:
+        self._app = app
+        self._clock = clock
+
+    def __call__(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        try:
+            version_id = asked_id(environ)
+            respond = {
+                "GET": self._read, "HEAD": self._read, "PUT": self._put, "POST": self._post, "DELETE": self._delete
+            }[environ["REQUEST_METHOD"]]  # fmt: skip
+            return respond(environ, start_response, path, info, version_id)
+        except BadRequest as error:
+            return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
+        except Refused as refused:
+            return refused.response(environ, start_response)
+
+    # Reading
+
+    def _read(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
+    ) -> Iterable[bytes]:
+        at = parse_id(version_id) if version_id else None
+        if at is not None:
+            return self._read_version(environ, start_response, path, at, version_id)
+        response = call(self._app, environ)
+        headers = response.headers
+        found = _version_of(headers, path)
+        if version_id and found is not None:
+            response.close()
+            return page(HTTPStatus.NOT_FOUND, "", {VERSION_ID: NULL})(environ, start_response)
+        shown = _client_headers(response, path, found) if response.status in _OBJECT_STATUSES else response.header_list
+        start_response(response.status_line, shown)
+        return response.body
+
+    def _read_version(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, at: Timestamp, version_id: str
+    ) -> Iterable[bytes]:
+        response = call(self._app, at_version(environ, path, at))
+        headers = response.headers
+        if response.is_success and is_deleted(headers.get("content-type", "")):
+            response.close()
+            marker = {"content-type": headers["content-type"], VERSION_ID: version_id}
+            return page(HTTPStatus.NOT_FOUND, "", marker)(environ, start_response)
+        shown = [pair for pair in response.header_list if pair[0] != VERSION_ID]  # Drop the id of a symlink's target.
+        if response.is_success or response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
+            shown.append((VERSION_ID, version_id))
+        start_response(response.status_line, shown)
+        return response.body
+
+    # Writing
+
+    def _put(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
+    ) -> Iterable[bytes]:
+        if version_id:
+            return self._restore(environ, start_response, path, info, version_id)
+        if not is_enabled(info):
+            return self._app(environ, start_response)
+        self._authorize(environ, info)
+        at = self._clock.now()
+        data = _data_environ(environ, path, at)
+        response = call(self._app, data)
+        if not response.is_success:
+            start_response(response.status_line, response.header_list)
+            return response.body
+        response.discard()
+        try:
+            linked = self.link(environ, path, self._version(data, path, at, response), following(at))
+        except Refused:
+            self.remove(internal(environ, "DELETE", version_path(path, at))).discard()
+            raise
+        headers = [pair for pair in response.header_list if pair[0].lower() != "content-length"]
+        if linked.is_success:
+            return Response(response.status, {**_dict(headers), VERSION_ID: at.normal})(environ, start_response)
+        # Keep the data, because the link may already point to it on some replicas.
+        return Response(linked.status, linked.headers, linked.body)(environ, start_response)
+
+    def _restore(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
+    ) -> Iterable[bytes]:
+        at = parse_id(version_id)
+        if at is None:
+            raise BadRequest("The null version cannot be restored, because it is either current or does not exist.")
+        if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
+            raise Refused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
+        self._authorize(environ, info)
+        # Every reader of the object will see the version's content, so the client must be allowed to read it.
+        _check_side_effect({**at_version(environ, path, at), "REQUEST_METHOD": "GET"}, info.read_acl)
+        version = self.stored(environ, path, at)
+        if version is None or version.is_marker:
+            raise Refused(_text(HTTPStatus.NOT_FOUND, "The specified version does not exist"))
+        linked = self.link(environ, path, version, following(self._clock.now()))
+        if not linked.is_success:
+            return Response(linked.status, linked.headers, linked.body)(environ, start_response)
+        shown = {name: value for name, value in linked.headers.items() if name != "content-length"}
+        return Response(linked.status, {**shown, "etag": version.etag, VERSION_ID: version_id})(environ, start_response)
+
+    def _post(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
+    ) -> Iterable[bytes]:
+        if version_id:
+            raise BadRequest(
+                "POST does not accept version-id. Only the metadata of the current version can be changed."
+            )
+        if keys.S3_REQUEST not in environ and sets_expiry(environ) and is_enabled(info):
+            self._authorize(environ, info)
+            if self.current(environ, path).is_plain:
+                # A DELETE would keep this object as a version, but its expiry destroys it.
+                _check_side_effect(null_version_deletion(environ), info.write_acl)
+        response = call(self._app, environ)
+        link = Link.of(response.headers, path)
+        if response.status == HTTPStatus.TEMPORARY_REDIRECT and link is not None and link.is_own_version(path):
+            response.discard()
+            version = _redirected(environ, wsgi_of(link.path(path.version)), is_authorized=True)
+            for key in _LINK_KEYS:
+                version.pop(key, None)
+            response = call(self._app, version)
+        start_response(response.status_line, response.header_list)
+        return response.body
+
+    def _delete(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
+    ) -> Iterable[bytes]:
+        if version_id:
+            return self._delete_version(environ, start_response, path, info, version_id)
+        if not is_enabled(info):
+            return self._app(environ, start_response)
+        self._authorize(environ, info)
+        self._keep_current(environ, path)
+        at = self.store_marker(environ, path)
+        environ["HTTP_X_TIMESTAMP"] = following(at).internal
+        response = call(self._app, environ)
+        if response.status in _NOT_STORED:
+            self.remove(internal(environ, "DELETE", version_path(path, at))).discard()
+            start_response(response.status_line, response.header_list)
+            return response.body
+        start_response(response.status_line, [*response.header_list, (VERSION_ID, at.normal)])
+        return response.body
+
+    def _delete_version(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, version_id: str
+    ) -> Iterable[bytes]:
+        at = parse_id(version_id)
+        if at is None:
+            # Delete the object under the name itself: an unversioned object, or the link to the current version.
+            response = call(self._app, {**environ, "QUERY_STRING": without_id(environ)})
+            start_response(response.status_line, [*response.header_list, (VERSION_ID, NULL), (CURRENT_ID, NULL)])
+            return response.body
+        current = self.current(environ, path).version
+        version = at_version(environ, path, at)
+        shown = {VERSION_ID: version_id, CURRENT_ID: current.normal if current is not None else NULL}
+        hidden = environ[keys.INFO].container(environ, path.account, versions_container(path.container or ""))
+        denied = denial(Request(version), hidden.write_acl)
+        if denied is not None:
+            denied.headers.update(shown)
+            return denied(environ, start_response)
+        if current == at:
+            # Remove the link first. A version without a link can still be listed, but a dangling link is an error.
+            unlinked = call(self._app, internal(environ, "DELETE", environ["PATH_INFO"]))
+            unlinked.discard()
+            if not (unlinked.is_success or unlinked.status == HTTPStatus.NOT_FOUND):
+                raise Refused(unavailable("The current version could not be unlinked."))
+            shown[CURRENT_ID] = NULL
+        response = self.remove(version)
+        start_response(response.status_line, [*response.header_list, *shown.items()])
+        return response.body
+
+    # Steps
+
+    def store_marker(self, environ: Environ, path: ClientPath, *, is_null: bool = False) -> Timestamp:
+        """Stores a delete marker and returns its timestamp. With `is_null`, it is the null version in S3.
+
+        Raises VersioningRefused.
+        """
+        at = self._clock.now()
+        marker = internal(environ, "PUT", version_path(path, at), x_timestamp=at.internal)
+        marker["CONTENT_TYPE"] = DELETED_TYPE
+        marker[keys.CONTENT_TYPE_PARAMETERS] = DELETED_PARAMETER
+        if is_null:
+            mark_null(marker, EMPTY_ETAG)
+        written = call(self._app, marker)
+        written.discard()
+        if not written.is_success:
+            raise Refused(unavailable("The delete marker could not be stored."))
+        return at
+
+    def remove(self, environ: Environ) -> SubResponse:
+        """Sends the DELETE of a stored version. All deletions of versions go through this method."""
+        return call(self._app, environ)
+
+    def _authorize(self, environ: Environ, info: ContainerInfo) -> None:
+        """Checks the client's permissions, because the following steps use the system's (CVE-2015-1856).
+
+        Raises VersioningRefused.
+        """
+        denied = denial(Request(environ), info.write_acl)
+        if denied is not None:
+            raise Refused(denied)
+
+    def _keep_current(self, environ: Environ, path: ClientPath) -> None:
+        """Copies the current object to a version unless it is one. Raises VersioningRefused if that is not
+        confirmed."""
+        found = read_current(self._app, environ, environ["PATH_INFO"])
+        headers = found.headers
+        if found.status == HTTPStatus.NOT_FOUND or is_true(headers.get(VERSIONS_SYMLINK)):
+            found.discard()
+            return
+        if found.status != HTTPStatus.OK:
+            found.close()
+            raise Refused(unavailable("The current object could not be read."))
+        try:
+            at = Timestamp.parse(headers.get("x-timestamp", ""))
+        except InvalidTimestamp:
+            found.close()
+            raise Refused(unavailable("The current object has no timestamp.")) from None
+        # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
+        stored = store(
+            self._app, environ, found, version_path(path, at), expires=False,
+            is_null=keys.S3_REQUEST in environ, x_timestamp=at.internal,
+        )  # fmt: skip
+        if not stored.is_success:
+            raise Refused(unavailable("The current object could not be kept as a version."))
+
+    def stored(self, environ: Environ, path: ClientPath, at: Timestamp) -> Version | None:
+        """Returns a stored version or delete marker, or None. Raises VersioningRefused if it cannot be read."""
+        response = read_current(self._app, environ, version_path(path, at), "HEAD")
+        response.discard()
+        headers = response.headers
+        if response.status == HTTPStatus.NOT_FOUND:
+            return None
+        if response.status != HTTPStatus.OK:
+            raise Refused(unavailable("The version could not be read."))
+        etag = headers.get("x-symlink-target-etag") or headers.get("etag", "").strip('"')
+        size = int(headers.get("content-length", "0"))
+        return Version(at, etag, size, headers.get("content-type", ""), row_etags_of(headers))
+
+    def _version(self, data: Environ, path: ClientPath, at: Timestamp, response: SubResponse) -> Version:
+        """Returns the version that a successful PUT stored, from the values that the pipeline left in its environ."""
+        etag = data.get(environ_key(SYS_ETAG)) or response.headers.get("etag", EMPTY_ETAG).strip('"')
+        size, content_type = data.get("CONTENT_LENGTH", ""), data.get("CONTENT_TYPE", "")
+        if not size:
+            head = read_current(self._app, data, version_path(path, at), "HEAD")
+            head.discard()
+            size = head.headers.get("content-length", "0")
+        return Version(at, etag, int(size), content_type, row_etags(data.get(environ_key(OVERRIDE_ETAG), "")))
+
+    def link(
+        self, environ: Environ, path: ClientPath, version: Version, stamp: Timestamp, *, keeps: bool = True
+    ) -> SubResponse:
+        """Makes a version current by writing the link.
+
+        stamp: The timestamp of the link.
+        keeps: True for a client's write, which first copies the current object to a version. Otherwise the current
+        object is overwritten.
+
+        Raises VersioningRefused if no server has stored the link.
+        """
+        assert path.container is not None and path.obj is not None
+        put = internal(environ, "PUT", environ["PATH_INFO"], x_timestamp=stamp.internal)
+        for key in _LINK_KEYS if keeps else ():
+            if key in environ:
+                put[key] = environ[key]
+        target = f"{versions_container(path.container)}/{version_name(path.obj, version.at)}"
+        stored = {SYS_TARGET: quoted(target), SYS_ETAG: version.etag, SYS_BYTES: str(version.size)}
+        store_link(put, stored, version.row_etags)
+        for name in (VERSIONS_SYMLINK, LOOP_EXTEND, ALLOW_RESERVED):
+            put[environ_key(name)] = "true"
+        type_, separator, parameter = version.content_type.partition(";swift_")
+        put["CONTENT_TYPE"] = type_
+        put[keys.CONTENT_TYPE_PARAMETERS] = separator + parameter
+        failures: list[Response] = []
+
+        def keep_current() -> Response | None:
+            try:
+                self._keep_current(environ, path)
+            except Refused as refused:
+                failures.append(refused.response)
+                return refused.response
+            return None
+
+        if keeps:
+            put[keys.BEFORE_COMMIT] = keep_current
+        response = call(self._app, put)
+        text = response.read(65536)
+        if failures or response.status in _NOT_STORED:
+            raise Refused(Response(response.status, response.headers, text))
+        response.body = (text,)
+        return response
+
+    def current(self, environ: Environ, path: ClientPath) -> Current:
+        """Returns the state of the object under its own name. Raises VersioningRefused if it cannot be read."""
+        response = read_current(self._app, environ, environ["PATH_INFO"], "HEAD")
+        response.discard()
+        if response.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+            raise Refused(unavailable("The current version could not be determined."))
+        link = Link.of(_as_stored(response.headers), path)
+        found = link.version_id(path) if link is not None else ""
+        timestamp = response.headers.get(CHANGED)
+        return Current(
+            response.status == HTTPStatus.OK,
+            Timestamp.parse(found) if found else None,
+            Timestamp.parse(timestamp) if timestamp else ZERO,
+        )
+
+
+def is_enabled(info: ContainerInfo) -> bool:
+    return is_true(info.sysmeta.get("versions-enabled"))
+
+
+def asked_id(environ: Environ) -> str:
+    """Returns the version-id of a request, or ''."""
+    return requested_version(environ)
+
+
+def null_version_deletion(environ: Environ) -> Environ:
+    """Returns the request that would permanently delete the object at a request's path in a versioned container."""
+    return {**environ, "REQUEST_METHOD": "DELETE", "QUERY_STRING": f"{VERSION_PARAMETER}={NULL}"}
+
+
+def _check_side_effect(environ: Environ, acl: str | None) -> None:
+    """Raises VersioningRefused unless the client may perform this side effect of its request."""
+    denied = side_effect_denial(Request(environ), acl)
+    if denied is not None:
+        raise Refused(denied)
+
+
+def version_path(path: ClientPath, at: Timestamp) -> str:
+    assert path.container is not None and path.obj is not None
+    hidden = versions_container(path.container)
+    return wsgi_of(f"/{path.version}/{path.account}/{hidden}/{version_name(path.obj, at)}")
+
+
+def _redirected(environ: Environ, target: str, *, is_authorized: bool) -> Environ:
+    """Returns the client's request, redirected to another path."""
+    child = {**environ, "PATH_INFO": target, keys.SOURCE: SOURCE, _ALLOW_RESERVED_KEY: "true"}
+    for key in (keys.PATH, keys.ACL, keys.AUTHORIZE_OVERRIDE):
+        child.pop(key, None)
+    if is_authorized:
+        child[keys.AUTHORIZE_OVERRIDE] = True
+    return child
+
+
+def at_version(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
+    """Returns the client's request, redirected to a version.
+
+    The request is authorized again at the version's path, because a pre-authorization only covers its own path. A
+    system request from another filter keeps its permissions.
+    """
+    is_authorized = keys.SOURCE in environ and keys.AUTHORIZE_OVERRIDE in environ
+    child = _redirected(environ, version_path(path, at), is_authorized=is_authorized)
+    child["QUERY_STRING"] = without_id(environ)
+    return child
+
+
+def _data_environ(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
+    """Converts the client's PUT into the PUT of a version."""
+    child = _redirected(environ, version_path(path, at), is_authorized=True)
+    child.pop(keys.CONDITION, None)
+    child[keys.NEVER_EXPIRES] = True
+    child["HTTP_X_TIMESTAMP"] = at.internal
+    if is_true(child.pop("HTTP_X_DETECT_CONTENT_TYPE", None)) or not child.get("CONTENT_TYPE"):
+        # The proxy would guess from the version's name, which has no file extension.
+        child["CONTENT_TYPE"] = guess_media_type(path.obj or "") or ""
+    return child
+
+
+def without_id(environ: Environ) -> str:
+    return query.without(environ, (VERSION_PARAMETER,))
+
+
+def _version_of(headers: dict[str, str], path: ClientPath) -> str | None:
+    """Returns the id of the version that a response is for, or None if the object is not a link to a version."""
+    followed = headers.get(VERSION_PATH)
+    if followed is None:
+        link = Link.of(_as_stored(headers), path)
+        if link is None or not link.is_own_version(path):
+            return None
+        name = link.obj
+    else:
+        name = text_of(unquote(followed, encoding="latin-1"))
+    found = parse_version_name(name)
+    return found[1] if found is not None else None
+
+
+def _as_stored(headers: dict[str, str]) -> dict[str, str]:
+    """Converts the headers of a symlink=get response to the form that SymlinkTarget.of() expects."""
+    target = headers.get("x-symlink-target")
+    return {**headers, SYS_TARGET: target} if target else headers
+
+
+def _client_headers(response: SubResponse, path: ClientPath, version_id: str | None) -> list[tuple[str, str]]:
+    """Returns the headers for the client, with the version id and without the version's storage location."""
+    found = []
+    for name, value in response.header_list:
+        lower = name.lower()
+        if name == VERSION_ID or lower in (VERSION_PATH, VERSIONS_SYMLINK, LOOP_EXTEND, ALLOW_RESERVED):
+            continue
+        if version_id is not None and lower == "x-symlink-target":
+            value = with_id(f"{path.container}/{path.obj}", version_id)
+        found.append((name, value))
+    return [*found, (VERSION_ID, version_id or NULL)]
+
+
+def _dict(headers: list[tuple[str, str]]) -> dict[str, str]:
+    return {name.lower(): value for name, value in headers}
+
+
+def _text(status: int, why: str) -> Response:
+    return Response(status, {"content-type": "text/plain"}, why.encode())
+
+
+def unavailable(why: str) -> Response:
+    return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"{why} Nothing has been changed; please try again.")

@@ -1,0 +1,96 @@
+r"""Pure functions for the names under which versions are stored. See doc/formats/objects.md.
+
+    container c              versions container  \0versions\0c
+    object o, written at t   \0o\0<t inverted>   so that the newest version sorts first
+    legacy, object o         001o/<t>            the three hex digits are the length of the name in bytes
+
+The version id that clients see is t, such as `1795232479.96376`, or `null` for an unversioned object.
+"""
+
+from __future__ import annotations
+
+import re
+
+from objstore.authz.operation import NULL_VERSION_MARK
+from objstore.core.errors import BadRequest
+from objstore.core.names import RESERVED, quoted
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
+
+VERSION_ID = "X-Object-Version-Id"
+NULL = "null"
+DELETED_TYPE = "application/x-deleted"
+DELETED_PARAMETER = ";swift_versions_deleted=1"
+NULL_MARK = NULL_VERSION_MARK
+"""Marks a version whose S3 id is `null`: an object written without versioning that S3 has since replaced or deleted."""
+NULL_PARAMETER = "null_version"
+"""The same marker, as a parameter in the etag column of the version's row."""
+is_plain_time = re.compile(r"[0-9]{10}\.[0-9]{5}").fullmatch
+_QUOTED = quoted(RESERVED)
+_INVERSION = str.maketrans("0123456789", "9876543210")
+"""Inverts a timestamp without an offset, which subtracts it from 9999999999.99999."""
+AFTER_IDS = ":"
+"""Sorts after every inverted timestamp."""
+
+
+def versions_container(container: str) -> str:
+    return f"{RESERVED}versions{RESERVED}{container}"
+
+
+def version_name(obj: str, at: Timestamp) -> str:
+    return f"{RESERVED}{obj}{RESERVED}{at.inverted().internal}"
+
+
+def quoted_versions(container: str, obj: str) -> str:
+    """Returns the percent-encoded part of a version's path between the account and the inverted timestamp."""
+    return f"/{_QUOTED}versions{_QUOTED}{quoted(container)}/{_QUOTED}{quoted(obj)}{_QUOTED}"
+
+
+def following(at: Timestamp) -> Timestamp:
+    """Returns the timestamp for a follow-up to a write at `at`. It sorts after that write and before any other."""
+    return Timestamp(at.ticks, at.offset + 1)
+
+
+def parse_version_name(name: str) -> tuple[str, str] | None:
+    """Parses a name in a versions container into (object, version id). Returns None for any other name."""
+    if not name.startswith(RESERVED):
+        return None
+    obj, separator, inverted = name[1:].rpartition(RESERVED)
+    if not separator:
+        return None
+    if is_plain_time(inverted):
+        return obj, inverted_id(inverted)  # A fast path, because listings call this for each row.
+    try:
+        return obj, Timestamp.parse(inverted).inverted().normal
+    except InvalidTimestamp:
+        return None
+
+
+def inverted_id(text: str) -> str:
+    """Converts the inverted timestamp in a version's name to its id, or the reverse. It must have no offset."""
+    return text.translate(_INVERSION)
+
+
+def parse_id(text: str) -> Timestamp | None:
+    """Returns the timestamp in a version id, or None for `null`. Raises BadRequest."""
+    if text == NULL:
+        return None
+    try:
+        if not text.isascii() or len(text) > 40 or text[:1] not in "0123456789":
+            raise InvalidTimestamp(text)
+        return Timestamp.parse(text)
+    except InvalidTimestamp:
+        raise BadRequest(f"Invalid version parameter: {text[:80]!r}") from None
+
+
+def is_deleted(content_type: str) -> bool:
+    """Returns whether an object with this content type is a delete marker."""
+    return content_type.replace(" ", "").startswith(DELETED_TYPE + DELETED_PARAMETER)
+
+
+def legacy_prefix(obj: str) -> str:
+    return f"{len(obj.encode('utf-8', 'surrogateescape')):03x}{obj}/"
+
+
+def with_id(path: str, version_id: str) -> str:
+    """Returns the quoted form of a text path, with a version-id parameter."""
+    return f"{quoted(path)}?version-id={version_id}"

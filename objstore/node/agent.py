@@ -1,0 +1,196 @@
+"""The agent process of a node, run by `objstore up` or objstore-agent.
+
+The process serves the agent's API over TLS on the node's address. On the ring coordinator it also runs the distribution
+rounds.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import ssl
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from objstore.admin.reports.node_report import node_report
+from objstore.admin.reports.request_history import day_report
+from objstore.admin.users import token_keys
+from objstore.admin.users.propagation import change_here, put_keys_here
+from objstore.cluster.agent import service
+from objstore.cluster.agent.app import AgentApp
+from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.distribution import ROUND_EVERY_S
+from objstore.cluster.agent.service import Agent
+from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
+from objstore.cluster.local import rsyncd
+from objstore.cluster.local.peer_allowlist import rsync_gate
+from objstore.cluster.local.servers import glance, read_servers
+from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.transport.tls import server_context
+from objstore.node import rsync_daemon
+from objstore.node.watchdog import spawn_watchdog
+from objstore.runtime import green
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process.supervisor import CannotStart
+from objstore.runtime.process.worker import Program, Worker
+from objstore.runtime.telemetry import logs
+
+ROLE = "agent"
+_LIMITS = ServerLimits(
+    head_timeout_s=10.0, keepalive_timeout_s=5.0, client_timeout_s=10.0, body_bytes_per_s=10_000.0, max_connections=512
+)
+_THREADS = 8
+"""Number of concurrent calls from other agents. Rounds and changes are rare, and each one waits for file I/O."""
+_log = logging.getLogger("objstore.agent")
+
+
+def program(directory: ClusterDirectory, *, is_alone: bool = False) -> Program | None:
+    """Returns the agent's Program, or None if the directory is not a node of a multi-machine cluster.
+
+    is_alone: The agent is the only program under this supervisor and logs to standard error.
+    Raises CannotStart.
+    """
+    if not is_of_several(directory):
+        return None
+    try:
+        membership, _ = service.own_membership(directory.etc, Fs())
+    except DomainError as error:
+        raise CannotStart([str(error)]) from None
+    me = membership.me
+    assert me is not None, "found by its certificate"
+    return Program(
+        ROLE,
+        me.name,
+        partial(serve, directory, is_alone),
+        addresses=((me.ip, me.agent_port),),
+        origin=f"{directory.etc / MEMBERS_FILE}: agent_port",
+    )
+
+
+def serve(directory: ClusterDirectory, is_alone: bool, worker: Worker) -> None:
+    """Runs in the child process until the supervisor stops it. Raises CannotStart.
+
+    The standard library is not patched for green threads here, so that native threads can use sockets and logging.
+    """
+    if not is_alone:
+        logs.log_to_file(directory.log_file(ROLE, worker.program.node))
+    rounds, served, tls = _prepare(directory)
+    (sock,) = worker.sockets.values()
+    http = Server(sock, AgentApp(served, rounds.in_thread), limits=_LIMITS, logger=_log, tls=tls)
+    task = green.spawn(http.serve)
+    watchdog = spawn_watchdog()
+    loop = green.spawn(rounds.run, served)
+    green.sleep(0)
+    _log.info("serving role=%s node=%s address=%s:%d", ROLE, worker.program.node, *worker.program.addresses[0])
+    worker.ready()
+    worker.wait_for_stop()
+    # During a reload, the new agent is already running the rounds and may have a newer member list.
+    loop.kill()
+    http.drain(worker.grace_s)
+    task.join()
+    if watchdog is not None:
+        watchdog.kill()
+    _log.info("stopped role=%s node=%s", ROLE, worker.program.node)
+
+
+def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.SSLContext]:
+    """Returns the round scheduler, the agent and the server's TLS context. Raises CannotStart."""
+    try:
+        gate = rsync_gate(directory.etc, glance(directory))
+        rounds = _Rounds(green.ThreadPool(_THREADS), gate.addresses, partial(_admit_to_rsync, directory))
+        served = service.opened(
+            directory,
+            within,
+            wake=rounds.wake,
+            users=partial(change_here, directory) if directory.has_proxy else None,
+            token_keys=partial(token_keys.change_here, directory) if directory.has_proxy else None,
+            access_keys=partial(put_keys_here, directory) if directory.has_proxy else None,
+            reports={"status": partial(node_report, directory), "requests": partial(day_report, directory)},
+        )
+        tls = server_context(str(directory.etc / CERTIFICATE_FILE), str(directory.etc / KEY_FILE))
+    except DomainError as error:
+        raise CannotStart([str(error)]) from None
+    except ConfigError as error:
+        raise CannotStart([str(problem) for problem in error.problems]) from None
+    except OSError as error:
+        raise CannotStart([f"{directory.etc / CERTIFICATE_FILE}: cannot be used ({error})"]) from None
+    return rounds, served, tls
+
+
+def _admit_to_rsync(directory: ClusterDirectory, addresses: Sequence[str]) -> None:
+    servers = read_servers(directory)
+    where = rsyncd.listening(servers, is_of_several=True)
+    if where is not None:
+        rsync_daemon.write(directory, servers, where, addresses)
+
+
+class _Rounds:
+    """The scheduler of the ring coordinator's rounds, which runs one every ROUND_EVERY_S and right after a change."""
+
+    def __init__(
+        self,
+        pool: green.ThreadPool,
+        addresses: Callable[[], Sequence[str]],
+        on_addresses: Callable[[Sequence[str]], None],
+    ) -> None:
+        """Stores two callbacks, which both run in a native thread.
+
+        addresses: Returns the addresses that may connect, according to the rings, the members and the configuration.
+        on_addresses: Is called with these addresses whenever they change.
+        """
+        self._pool = pool
+        self._find_addresses = addresses
+        self._on_addresses = on_addresses
+        self._addresses: Sequence[str] = ()
+        self._is_requested = False
+        self._due = green.Future()
+
+    def wake(self) -> None:
+        """Requests a round as soon as the current call has finished. Any thread may call this method."""
+        self._is_requested = True
+
+    def in_thread(self, call: Callable[[], bytes]) -> bytes:
+        """Runs an AgentApp call in a native thread and propagates its exceptions."""
+        try:
+            return self._pool.run(call)
+        finally:
+            if self._is_requested and not self._due.is_set:
+                self._due.set()
+
+    def run(self, served: Agent) -> None:
+        # The ring coordinator may still be starting, or another node may have taken over the role.
+        with contextlib.suppress(DomainError):
+            self._pool.run(served.announce)
+        is_again = False
+        while True:
+            self._is_requested, self._due = False, green.Future()
+            # The results of a round reach all nodes in the next one. That round runs immediately, but never twice in a
+            # row.
+            is_again = self._round(served) and not is_again
+            self._publish_addresses()
+            if not is_again:
+                with contextlib.suppress(green.TimedOut):
+                    self._due.wait(ROUND_EVERY_S)
+
+    def _publish_addresses(self) -> None:
+        try:
+            addresses = self._pool.run(self._find_addresses)
+            if addresses != self._addresses:
+                self._pool.run(self._on_addresses, addresses)
+                self._addresses = addresses
+        except (OSError, ConfigError) as error:
+            _log.error("cannot update the nodes that rsync admits: %s", error)
+
+    def _round(self, served: Agent) -> bool:
+        """Runs one round and returns whether it learned anything new."""
+        try:
+            return self._pool.run(served.round)
+        except (DomainError, OSError) as error:
+            _log.error("the distribution round failed: %s", error)
+        except Exception:  # A failed round must not end the loop; the next one may succeed.
+            _log.exception("the distribution round failed")
+        return False

@@ -1,0 +1,41 @@
+"""The checks that a cluster directory must pass before it is started. Problems are returned as readable lines."""
+
+from __future__ import annotations
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.preflight import ring_problems, secret_problems
+from objstore.cluster.local.servers import ServerFile, read_servers
+from objstore.config.cluster import Cluster, load_cluster
+from objstore.config.errors import ConfigError
+from objstore.node.assembly import completed
+from objstore.node.keymaster_check import keymaster_problems
+
+
+def all_problems(directory: ClusterDirectory) -> tuple[list[str], list[str]]:
+    """Returns (problems, notes) for a cluster directory. The cluster can be started if there are no problems."""
+    _, lines, notes = checked(directory)
+    return lines, notes
+
+
+def checked(directory: ClusterDirectory) -> tuple[list[ServerFile], list[str], list[str]]:
+    """Returns (servers, problems, notes). The rings and the data are checked only if the settings are valid."""
+    lines: list[str] = []
+    notes: list[str] = []
+    servers: list[ServerFile] = []
+    cluster: Cluster | None = None
+    try:
+        cluster = load_cluster(directory.etc)
+    except ConfigError as error:
+        lines += map(str, error.problems)
+    try:
+        servers = read_servers(directory)
+        for server in servers:
+            notes += server.notes
+            if server.role == "proxy-server":
+                notes += completed(server.ini)[1]
+                lines += keymaster_problems(server.ini)
+    except ConfigError as error:
+        lines += map(str, error.problems)
+    if cluster is not None and not lines:
+        lines += [*ring_problems(cluster, servers), *secret_problems(cluster, servers)]
+    return servers, lines, notes

@@ -1,0 +1,195 @@
+"""The daemon processes: discovery of the daemons, construction of their Runners, and the process's main function.
+
+One process can run several daemons; `objstore up` runs all daemons of a node in one. The entry points of the group
+objstore.daemon list the daemons. The first word of a daemon's name selects the ini file that contains its section.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from objstore.cluster.local.identity import storage_identity
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile
+from objstore.config.cluster import Cluster, load_cluster
+from objstore.config.errors import ConfigError, ConfigProblem
+from objstore.config.factories import DAEMON_GROUP, installed
+from objstore.config.report import daemon_settings
+from objstore.config.server import ROLE_PORTS, ServerSettings
+from objstore.daemon.context import Surroundings
+from objstore.daemon.pass_ import EVERYTHING, Scope
+from objstore.daemon.runner import Runner, Schedule
+from objstore.daemon.settings import DaemonSettings, kind_of
+from objstore.daemon.worker_share import WorkerShare, devices_of
+from objstore.middleware.monitoring.statsd import sender_of
+from objstore.node.assembly import internal_pipeline
+from objstore.node.serve import open_log, priority_of
+from objstore.node.watchdog import spawn_watchdog
+from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime import green
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.disk.guarded_devices import GuardedDevices
+from objstore.runtime.process.priority import give_way
+from objstore.runtime.process.supervisor import CannotStart
+from objstore.runtime.process.worker import Program, Worker
+
+ROLE = "daemons"
+_log = logging.getLogger("objstore.daemons")
+
+
+@dataclass(frozen=True, slots=True)
+class DaemonPlan:
+    """A daemon with validated settings. `server` is the file that contains its section."""
+
+    name: str
+    settings: DaemonSettings
+    server: ServerFile
+
+
+def names() -> tuple[str, ...]:
+    """Returns the names of all installed daemons."""
+    return installed().names(DAEMON_GROUP)
+
+
+def role_of(name: str) -> str:
+    """Returns the role of the daemon's server, such as object-server for object-updater."""
+    return f"{kind_of(name)}-server"
+
+
+def plans(servers: Iterable[ServerFile], wanted: Iterable[str] | None = None) -> list[DaemonPlan]:
+    """Returns the daemons that the servers' files configure.
+
+    `wanted` selects names, or all if None. Raises ConfigError.
+    """
+    found: list[DaemonPlan] = []
+    problems: list[ConfigProblem] = []
+    by_role = {server.role: server for server in servers}
+    for name in names() if wanted is None else wanted:
+        server = by_role.get(role_of(name))
+        if server is None:
+            continue
+        settings_class = installed().settings_class(DAEMON_GROUP, name)
+        assert settings_class is not None and issubclass(settings_class, DaemonSettings), name
+        settings, wrong = daemon_settings(server.ini, name, settings_class)
+        problems += wrong
+        found.append(DaemonPlan(name, settings, server))
+    if problems:
+        raise ConfigError(problems)
+    return found
+
+
+def node_programs(servers: Sequence[ServerFile], log_directory: Path) -> list[Program]:
+    """Returns one Program per node, which runs all of that node's daemons. Raises ConfigError."""
+    nodes: dict[str, list[ServerFile]] = {}
+    for server in servers:
+        if server.node != PROXY_NODE:
+            nodes.setdefault(server.node, []).append(server)
+    found = []
+    for node, files in nodes.items():
+        wanted = plans(files)
+        if wanted:
+            found.append(Program(ROLE, node, partial(serve, wanted, EVERYTHING, log_directory)))
+    return found
+
+
+def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
+    """Returns a share for each worker process of a daemon that runs under its own command.
+
+    There are as many workers as the settings specify, but at most one per drive. The result is [None] for a single
+    process that does all the work. Raises ConfigError.
+    """
+    section = _section_server_settings(plan)
+    with storage_identity(replace(plan.server, settings=section), load_cluster(Path(section.swift_dir))):
+        names = GuardedDevices(section.devices, section.mount_check).all_names
+    try:
+        count = min(plan.settings.worker_count, len(devices_of(scope, names())))
+    except OSError:
+        count = 1  # The daemon itself reports the problem with its drives.
+    return [WorkerShare(index, count, names) for index in range(count)] if count > 1 else [None]
+
+
+def serve(
+    wanted: Sequence[DaemonPlan],
+    scope: Scope,
+    log_directory: Path | None,
+    worker: Worker,
+    *,
+    share: WorkerShare | None = None,
+) -> None:
+    """Runs in the child process until the supervisor stops it. Raises CannotStart.
+
+    share: This process's part of the work, if the daemon has several workers.
+    """
+    refused = give_way([priority_of(plan.settings) for plan in wanted])
+    open_log(wanted[0].server, log_directory, worker.program.role)
+    for problem in refused:
+        _log.warning("%s", problem)
+    green.patch_sockets()
+    runners = [runner(plan, share) for plan in wanted]
+    tasks = [green.spawn(each.run_forever, scope) for each in runners]
+    watchdog = spawn_watchdog()
+    _log.info("running node=%s daemons=%s", worker.program.node, ",".join(plan.name for plan in wanted))
+    worker.ready()
+    worker.wait_for_stop()
+    stops = [green.spawn(each.stop) for each in runners]
+    for stop in stops:
+        stop.join()
+    for task in (*tasks, *([watchdog] if watchdog else [])):
+        task.kill()
+    _log.info("stopped node=%s", worker.program.node)
+
+
+def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
+    """Builds a daemon's pass and its Runner. Raises CannotStart if swift.conf or a ring cannot be used."""
+    section = _section_server_settings(plan)
+    clock = SystemClock()
+    DRIVES.configure(section.drive_timeout, plan.settings.recon_directory)
+    factory: Callable[..., Any] | None = installed().load(DAEMON_GROUP, plan.name)
+    assert factory is not None
+    try:
+        cluster: Cluster = load_cluster(Path(section.swift_dir))
+        with storage_identity(replace(plan.server, settings=section), cluster):
+            devices = GuardedDevices(section.devices, section.mount_check)
+            the_pass = factory(
+                Surroundings(
+                    plan.name,
+                    plan.settings,
+                    cluster,
+                    devices,
+                    (section.bind_ip, section.bind_port or ROLE_PORTS[plan.server.role]),
+                    clock,
+                    plan.server.ini.own_pairs_only,
+                    partial(internal_pipeline, plan.server.ini, Path(section.swift_dir)),
+                )
+            )
+    except ConfigError as error:
+        raise CannotStart([str(problem) for problem in error.problems]) from None
+    except RingFileError as error:
+        raise CannotStart([str(error)]) from None
+    statsd = sender_of(section)
+    schedule = _schedule(plan.settings, share.count if share else 1)
+    return Runner(the_pass, schedule, clock, statsd=statsd, share=share, drives_root=devices.root)
+
+
+def _schedule(settings: DaemonSettings, workers: int) -> Schedule:
+    """Returns the schedule of one worker. The limits are divided, so that all workers together stay within them."""
+    rate = replace(settings.rate, per_second=settings.rate.per_second / workers)
+    return Schedule(
+        settings.interval,
+        settings.concurrency_among(workers),
+        rate,
+        settings.recon_directory,
+        settings.cpu_percent / workers,
+    )
+
+
+def _section_server_settings(plan: DaemonPlan) -> ServerSettings:
+    """Returns [DEFAULT] with the overrides in the daemon's own section, such as devices, mount_check and swift_dir."""
+    pairs = plan.server.ini.own_pairs(plan.name)
+    settings, _ = ServerSettings.from_pairs({key: pairs[key] for key in pairs if key in ServerSettings.keys()})
+    return settings

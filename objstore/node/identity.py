@@ -1,0 +1,45 @@
+"""The cluster identity of a server process and, for a storage server, the identity checks of requests and drives."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+
+from objstore.cluster.local.identity import identity_of, storage_identity
+from objstore.cluster.local.servers import ServerFile
+from objstore.config.cluster import load_cluster
+from objstore.config.server import FOR_PEOPLE
+from objstore.core.errors import DeviceUnavailable
+from objstore.http.client.peer_identity import calling_as
+from objstore.http.wsgi.environ import WSGIApp
+from objstore.middleware.identity_check import IdentityGate
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.disk.devices import Devices
+
+LABEL_S = 1.0
+"""How long a starting server waits for its drives to be checked. A slower drive does not delay the start further."""
+
+
+@contextmanager
+def server_identity(server: ServerFile) -> Iterator[Callable[[WSGIApp], WSGIApp]]:
+    """Yields a function that wraps the server's application, which must be built inside the block.
+
+    Raises ConfigError.
+    """
+    cluster = load_cluster(server.swift_dir)
+    if server.role in FOR_PEOPLE:
+        with calling_as(identity_of(cluster)):
+            yield lambda app: app
+        return
+    with storage_identity(server, cluster) as guard:
+        # Label the drives now, so that a drive that has never served a request is also detected in another drive's
+        # place.
+        devices = Devices(server.devices, server.settings.mount_check)
+        within({name: partial(_check, devices, name) for name in guard.places.current.own_names}, LABEL_S)
+        yield partial(IdentityGate, secrets=cluster.secrets, places=guard.places)
+
+
+def _check(devices: Devices, name: str) -> None:
+    with suppress(DeviceUnavailable):
+        devices.path(name)

@@ -1,0 +1,82 @@
+"""The rsync daemon of a cluster directory: its configuration file and its supervised process."""
+
+from __future__ import annotations
+
+import logging
+import os
+import shutil
+import time
+from collections.abc import Iterable, Sequence
+from functools import partial
+from pathlib import Path
+
+from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local import rsyncd
+from objstore.cluster.local.peer_allowlist import rsync_gate
+from objstore.cluster.local.servers import ServerFile
+from objstore.config.cluster import load_cluster
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import Address, is_free
+from objstore.runtime.process.priority import give_way
+from objstore.runtime.process.supervisor import CannotStart
+from objstore.runtime.process.worker import Program, Worker
+from objstore.wire.identity import cluster_id
+
+ROLE = "rsync"
+PREDECESSOR_S = 35.0
+_log = logging.getLogger("objstore.rsync")
+
+
+def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Program | None:
+    """Writes etc/rsyncd.conf and returns the daemon's Program, or None if there is nothing to run.
+
+    Raises CannotStart.
+    """
+    is_one_node = is_of_several(directory)
+    where = rsyncd.listening(servers, is_of_several=is_one_node)
+    if where is None:
+        return None
+    rsync = shutil.which("rsync")
+    if rsync is None:
+        _log.warning("rsync is not installed, so replication uses ssync; install rsync and restart to use it")
+        return None
+    path = directory.etc / rsyncd.FILE_NAME
+    try:
+        write(directory, servers, where, rsync_gate(directory.etc, servers).addresses() if is_one_node else ())
+    except OSError as error:
+        raise CannotStart([f"{path}: cannot be written ({error.strerror})"]) from None
+    run = partial(_run, rsync, path, directory.log_file(ROLE, "-"), (where.ip, where.port))
+    return Program(ROLE, "-", run, device=f"port {where.port}")
+
+
+def write(
+    directory: ClusterDirectory, servers: Sequence[ServerFile], where: rsyncd.Listening, others: Iterable[str] = ()
+) -> None:
+    """Writes etc/rsyncd.conf, which a running daemon rereads for every connection. Raises OSError or ConfigError.
+
+    others: The addresses and networks, besides this node's own, that may push files.
+    """
+    lock_file = str(directory.run.resolve() / "rsync.lock")
+    owner = (os.geteuid(), os.getegid()) if os.geteuid() == 0 else None
+    check = rsyncd.Check(
+        str(directory.etc.resolve() / rsyncd.CHECK_NAME), cluster_id(load_cluster(directory.etc).secrets)
+    )
+    Fs().replace_file(check.script, rsyncd.CHECK_SCRIPT.encode())
+    text = rsyncd.text(where, rsyncd.modules(servers), lock_file, owner, others, check)
+    Fs().replace_file(str(directory.etc / rsyncd.FILE_NAME), text.encode())
+
+
+def _run(rsync: str, configuration: Path, log_file: Path, address: Address, worker: Worker) -> None:
+    """Replaces the child process with rsync, at the same background priority as the replicators.
+
+    Like every supervised process, it exits on SIGTERM and when its parent exits.
+    """
+    arguments = ["rsync", "--daemon", "--no-detach", f"--config={configuration}", f"--log-file={log_file}"]
+    give_way()
+    worker.ready()
+    # During a reload, the old rsync exits once this one is ready. If it does not, this one fails and is restarted.
+    deadline = time.monotonic() + PREDECESSOR_S
+    while not is_free(address) and time.monotonic() < deadline:
+        time.sleep(0.02)
+    os.execv(rsync, arguments)

@@ -1,0 +1,274 @@
+"""The supervised server process, which builds the application from its ini file and serves it until it is stopped."""
+
+from __future__ import annotations
+
+import logging
+import socket
+import ssl
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from objstore.cluster.local.identity import drive_paths
+from objstore.cluster.local.peer_allowlist import gate_of
+from objstore.cluster.local.servers import RECON_KEY, ServerFile
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.config.inifile import DEFAULT
+from objstore.config.priority import PrioritySettings
+from objstore.config.server import FOR_PEOPLE
+from objstore.consistency import leases
+from objstore.core.limits import Limits
+from objstore.http.client.pool import ConnectionPool
+from objstore.http.protocol.head import BACKEND_LIMITS, HeadLimits
+from objstore.http.server.gateways import TrustedGateways
+from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.telemetry import request_counts
+from objstore.http.telemetry.request_counts import GAUGE_INTERVAL_S, RequestCounts
+from objstore.http.telemetry.request_history import RequestHistory
+from objstore.http.wsgi.environ import Note, WSGIApp
+from objstore.middleware.monitoring.metrics import Metrics, Report
+from objstore.middleware.monitoring.node_metrics import NodeMetrics, Storage
+from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.middleware.monitoring.request_metrics import RequestMetrics
+from objstore.middleware.monitoring.statsd import sender_of
+from objstore.node.assembly import build
+from objstore.node.identity import server_identity
+from objstore.node.watchdog import spawn_watchdog
+from objstore.runtime import green
+from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.process.priority import Priority, take
+from objstore.runtime.process.supervisor import CannotStart
+from objstore.runtime.process.worker import Program, Worker
+from objstore.runtime.shared_memory import generations
+from objstore.runtime.telemetry import logs
+
+_log = logging.getLogger("objstore.serve")
+
+
+def programs(
+    servers: Iterable[ServerFile], log_directory: Path | None = None, history: Path | None = None
+) -> list[Program]:
+    """Returns one Program for each worker of each server.
+
+    log_directory: The directory with one log file per role and node. If it is None, each server's settings apply.
+    history: The file that stores the proxy's request history of the last 24 hours, or None to keep no history.
+    """
+    # The shared memory is created before the fork, so that all workers see each other's changes.
+    generations.create()
+    leases.create()
+    found = []
+    for server in servers:
+        request_counts.share(server.role, server.node)
+        for index in range(server.settings.workers):
+            found.append(
+                Program(
+                    server.role,
+                    server.node,
+                    partial(serve, server, log_directory, history if server.role == "proxy-server" else None),
+                    index=index,
+                    device=_devices(server),
+                    addresses=(server.address,),
+                    origin=server.origin,
+                    backlog=server.settings.backlog,
+                )
+            )
+    return found
+
+
+def serve(server: ServerFile, log_directory: Path | None, history_file: Path | None, worker: Worker) -> None:
+    """Runs in the child process until the supervisor stops it. Raises CannotStart."""
+    refused = take(priority_of(server.settings))
+    open_log(server, log_directory)
+    for problem in refused:
+        _log.warning("%s", problem)
+    green.patch_sockets()
+    DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
+    counts = request_counts.begin(server.role, server.node)
+    try:
+        with server_identity(server) as with_gate:
+            app, notes = build(server.ini, server.role)
+            app = with_metrics(with_gate(app), server, counts)
+        tls = tls_context(server)
+        limits = load_cluster(server.swift_dir).limits
+    except ConfigError as error:
+        raise CannotStart([str(problem) for problem in error.problems]) from None
+    if worker.program.index == 0:
+        for note in (*server.notes, *notes):
+            _log.warning("%s", note)
+    (sock,) = worker.sockets.values()
+    # In a proxy, the proxy-logging filter counts client requests in more detail.
+    http = http_server(server, sock, app, tls, limits, None if server.role in FOR_PEOPLE else counts.note)
+    task = green.spawn(http.serve)
+    green.spawn(_update_gauges, http, counts)
+    history = None if history_file is None else RequestHistory(history_file, counts, time.time)
+    if history is not None:
+        green.spawn(_keep_history, history, counts)
+    spawn_watchdog()
+    green.sleep(0)
+    _log.info(
+        "serving role=%s node=%s address=%s:%d worker=%d",
+        server.role,
+        server.node,
+        *server.address,
+        worker.program.index,
+    )
+    worker.ready()
+    worker.wait_for_stop()
+    http.drain(worker.grace_s)
+    task.join()
+    counts.count()
+    if history is not None:
+        _add(history, counts, is_end=True)
+    _log.info("stopped role=%s node=%s worker=%d", server.role, server.node, worker.program.index)
+
+
+def priority_of(settings: PrioritySettings) -> Priority:
+    return Priority(settings.nice_priority, settings.ionice_class, settings.ionice_priority)
+
+
+def with_metrics(app: WSGIApp, server: ServerFile, counts: RequestCounts) -> WSGIApp:
+    """Wraps a storage server's application so that it serves /metrics and reports its requests to StatsD.
+
+    A proxy uses filters instead: proxy-logging knows what clients see, and the metrics filter checks authorization.
+    """
+    if server.role in FOR_PEOPLE:
+        return app
+    settings = server.settings
+    disks = Disks(server.devices, settings.mount_check)
+    node = NodeMetrics(
+        server.swift_dir,
+        Path(settings.cert_file) if settings.cert_file else None,
+        Storage(server.role.removesuffix("-server"), _recon_cache(server), disks),
+    )
+    with_page, statsd = Metrics(app, Report(counts, node)), sender_of(settings)
+    return with_page if statsd is None else RequestMetrics(with_page, statsd, server.role)
+
+
+def _recon_cache(server: ServerFile) -> Path:
+    return Path(server.ini.pairs(DEFAULT).get(RECON_KEY) or server.settings.recon_cache_path)
+
+
+def _update_gauges(http: Server, counts: RequestCounts) -> None:
+    """Updates the gauges periodically for the life of the process."""
+    while True:
+        threads, jobs = green.ThreadPool.load()
+        counts.count(lambda: green.sleep(0))
+        counts.gauge((http.connection_count, len(http.parked), ConnectionPool.idle_in_all(), threads, jobs))
+        green.sleep(GAUGE_INTERVAL_S)
+
+
+def _keep_history(history: RequestHistory, counts: RequestCounts) -> None:
+    """Saves the request history periodically for the life of the process."""
+    while True:
+        green.sleep(GAUGE_INTERVAL_S)
+        if history.is_due():
+            _add(history, counts)
+
+
+def _add(history: RequestHistory, counts: RequestCounts, *, is_end: bool = False) -> None:
+    add = partial(history.add, counts.totals(lambda: green.sleep(0)), is_end=is_end)
+    try:
+        green.ThreadPool(1).run(add)
+    except OSError as error:
+        _log.warning("cannot save the request history of the last minute: %s", error)
+
+
+def http_server(
+    server: ServerFile,
+    sock: socket.socket,
+    app: WSGIApp,
+    tls: ssl.SSLContext | None,
+    limits: Limits,
+    note: Note | None = None,
+) -> Server:
+    """Returns the HTTP server for an application, configured by the [DEFAULT] section of its file.
+
+    sock: A bound, listening socket.
+    limits: The cluster's limits.
+    note: See Server.
+    """
+    return Server(
+        sock,
+        app,
+        limits=_limits(server, limits),
+        logger=logging.getLogger(f"objstore.{server.role}"),
+        tls=tls,
+        requires_proxy_line=server.settings.require_proxy_protocol,
+        gateways=_gateways(server),
+        admits=_admits(server),
+        note=note,
+    )
+
+
+def _gateways(server: ServerFile) -> TrustedGateways | None:
+    networks = server.settings.trusted_gateways
+    return TrustedGateways(networks) if networks and server.role in FOR_PEOPLE else None
+
+
+def _admits(server: ServerFile) -> Callable[[str], bool] | None:
+    """Returns the check of which addresses may connect to a storage server, or None if all may, as for a proxy."""
+    pool = green.ThreadPool(1)
+    gate = gate_of(server, later=pool.start)
+    return None if gate is None else gate.open().admits
+
+
+def open_log(server: ServerFile, log_directory: Path | None, role: str = "") -> None:
+    """Directs this process's log to its destination. `role` names the process if it is not the server itself."""
+    if log_directory is not None:
+        role = role or server.role
+        name = role if server.node == "-" else f"{role}-{server.node}"
+        logs.log_to_file(log_directory / f"{name}.log", server.settings.log_level)
+    elif server.settings.log_file:
+        logs.log_to_file(Path(server.settings.log_file), server.settings.log_level)
+    else:
+        logs.log_to_stderr(server.settings.log_level)
+
+
+def tls_context(server: ServerFile) -> ssl.SSLContext | None:
+    """Returns the TLS context for cert_file and key_file, or None if unset.
+
+    Raises CannotStart if they cannot be loaded.
+    """
+    if not server.settings.cert_file:
+        return None
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    try:
+        context.load_cert_chain(server.settings.cert_file, server.settings.key_file)
+    except (OSError, ssl.SSLError) as error:
+        where = f"{server.ini.path}: [DEFAULT] cert_file = {server.settings.cert_file!r}"
+        raise CannotStart(
+            [f"{where}: expected a matching certificate and key in unencrypted PEM files: {error}"]
+        ) from None
+    return context
+
+
+def _limits(server: ServerFile, limits: Limits) -> ServerLimits:
+    settings = server.settings
+    return ServerLimits(
+        head=_head_limits(HeadLimits() if server.role in FOR_PEOPLE else BACKEND_LIMITS, limits),
+        client_timeout_s=settings.client_timeout,
+        body_bytes_per_s=settings.client_min_rate,
+        keepalive_timeout_s=settings.keepalive_timeout,
+        max_connections=settings.max_clients,
+    )
+
+
+def _head_limits(default: HeadLimits, limits: Limits) -> HeadLimits:
+    """Returns the default limits, extended by what the operator allows in swift.conf."""
+    longer = max(0, limits.max_header_size - Limits().max_header_size)
+    count = default.header_count + limits.extra_header_count
+    return replace(
+        default,
+        line_bytes=default.line_bytes + longer,
+        header_count=count,
+        total_bytes=default.total_bytes * count // default.header_count + longer,
+    )
+
+
+def _devices(server: ServerFile) -> str:
+    """Returns the names of a storage server's drives, for display in the status."""
+    return "" if server.role in FOR_PEOPLE else ",".join(path.name for path in drive_paths(server))

@@ -1,0 +1,66 @@
+"""The process that runs the remaining steps of ring changes under `objstore up` in a single-machine cluster.
+
+In a multi-machine cluster, the ring coordinator's agent does this (node/agent.py).
+"""
+
+from __future__ import annotations
+
+import logging
+from functools import partial
+
+from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.distribution import ROUND_EVERY_S
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.servers import PROXY_NODE
+from objstore.cluster.rebalance.local_steps import LocalSteps
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+from objstore.node.watchdog import spawn_watchdog
+from objstore.runtime import green
+from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.process.worker import Program, Worker
+from objstore.runtime.telemetry import logs
+
+ROLE = "steps"
+_log = logging.getLogger("objstore.steps")
+
+
+def program(directory: ClusterDirectory) -> Program | None:
+    """Returns the Program, or None if the directory is a node of a multi-machine cluster."""
+    return None if is_of_several(directory) else Program(ROLE, PROXY_NODE, partial(serve, directory))
+
+
+def serve(directory: ClusterDirectory, worker: Worker) -> None:
+    """Runs in the child process until the supervisor stops it.
+
+    An interrupted step is applied either completely or not at all (cluster/rebalance/ring_store.py).
+    """
+    logs.log_to_file(directory.log_file(ROLE, worker.program.node))
+    pool, steps = green.ThreadPool(1), LocalSteps(directory, within)
+    loop, watchdog = green.spawn(_run, pool, steps), spawn_watchdog()
+    worker.ready()
+    worker.wait_for_stop()
+    for task in (loop, *([watchdog] if watchdog else [])):
+        task.kill()
+
+
+def _run(pool: green.ThreadPool, steps: LocalSteps) -> None:
+    last_logged = ""
+    while True:
+        problem = _try_step(pool, steps)
+        if problem and problem != last_logged:
+            _log.error("cannot run the next step of the ring change: %s", problem)
+        last_logged = problem
+        green.sleep(ROUND_EVERY_S)
+
+
+def _try_step(pool: green.ThreadPool, steps: LocalSteps) -> str:
+    """Runs the next step if it is due. Returns the error that prevented the check, or ""."""
+    try:
+        pool.run(steps.go_on)
+        return ""
+    except (DomainError, OSError, ConfigError) as error:
+        return str(error)
+    except Exception as error:  # A failed check must not end the loop; the next one may succeed.
+        _log.exception("unexpected error")
+        return repr(error)

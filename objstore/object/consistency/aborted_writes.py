@@ -1,0 +1,109 @@
+"""Aborts a write that its proxy wants to retry with a new timestamp, so that it spreads no further
+(wire/consistency/promise.py).
+
+A read repair may push a write from one primary to others, and then return it to a client. A server therefore notes
+which writes it has received by replication, and to which drives it has pushed its own. When a write is aborted, the
+server reports these notes, and for a while neither accepts nor pushes that write.
+
+The abort and the push each write their own note before they check the other's. If two workers race, at least one of
+them sees the conflict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from objstore.core.errors import Promised
+from objstore.core.timestamp import Timestamp
+from objstore.http.wsgi.dispatch import Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.object.consistency.late_writes import is_stored
+from objstore.object.consistency.write_notes import Notes, key
+from objstore.object.context import ObjectContext
+from objstore.replication.objects.ssync_sender import Source
+from objstore.runtime import green
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.replica import OpenReplica
+from objstore.wire.consistency.promise import Passage
+
+WITHDRAWN_S = 5.0
+"""The time allowed for the write to arrive with its new timestamp."""
+_POLL_S = 0.02
+_ABORTED, _RECEIVED, _PUSHED = "aborted until", "times received", "pushed to"
+
+
+class Withdrawals:
+    """The server's aborted writes. It must be created before the workers are forked."""
+
+    def __init__(self, context: ObjectContext) -> None:
+        self._context = context
+        self._notes = Notes()
+
+    def withdraw(self, address: ObjectAddress, stamp: Timestamp, devices: Iterable[int]) -> Passage:
+        """Aborts a write. Returns whether it was received by replication, and to which of `devices` it was pushed."""
+        notes = self._notes
+        notes[key(address, stamp, _ABORTED)] = self._context.clock.monotonic() + WITHDRAWN_S
+        pushed = frozenset(device for device in devices if notes[key(address, stamp, _PUSHED, device)])
+        return Passage(notes[key(address, stamp, _RECEIVED)] > 0, pushed)
+
+    def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+        """Wraps the handlers of replicated writes, by method, so that they raise Promised for an aborted write."""
+        return {method: self._accepting(handler) for method, handler in handlers.items()}
+
+    def giving(self, source: Source, address: ObjectAddress, device: int) -> Source:
+        """Wraps the source of a session that pushes this object to the given drive."""
+        return _AbortAwareSource(self, source, address, device)
+
+    def may_give(self, address: ObjectAddress, opened: OpenReplica, device: int) -> bool:
+        timestamps = [timestamp for timestamp in (opened.times.data, opened.times.meta) if timestamp is not None]
+        for timestamp in timestamps:
+            self._notes[key(address, timestamp, _PUSHED, device)] = 1
+        return not any(self._is_aborted(address, timestamp) for timestamp in timestamps)
+
+    def _accepting(self, handler: Handler) -> Handler:
+        def handle(request: Request) -> Response:
+            address, timestamp = self._context.locate(request)[1], request.timestamp()
+            received, is_accepted = key(address, timestamp, _RECEIVED), False
+            self._notes[received] += 1
+            try:
+                if self._is_aborted(address, timestamp):
+                    raise Promised(address.name, timestamp)
+                response = handler(request)
+                is_accepted = is_stored(request, response)
+                return response
+            finally:
+                self._notes[received] -= not is_accepted
+
+        return handle
+
+    def _is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        return self._context.clock.monotonic() < self._notes[key(address, timestamp, _ABORTED)]
+
+
+@dataclass(frozen=True, slots=True)
+class _AbortAwareSource:
+    """An SsyncSource that does not send an aborted write, but waits for its replacement."""
+
+    withdrawals: Withdrawals
+    source: Source
+    address: ObjectAddress
+    device: int
+
+    def open(self, hash_hex: str) -> OpenReplica | None:
+        while (opened := self.source.open(hash_hex)) is not None:
+            if self.withdrawals.may_give(self.address, opened, self.device):
+                break
+            self.source.close(opened)
+            green.sleep(_POLL_S)
+        return opened
+
+    def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
+        return self.source.read(opened, count, offset)
+
+    def close(self, opened: OpenReplica) -> None:
+        self.source.close(opened)
+
+    def damaged(self, opened: OpenReplica) -> None:
+        self.source.damaged(opened)

@@ -1,0 +1,132 @@
+"""Handles write requests that arrive late, after replication has delivered the write or a newer write has replaced it.
+
+A proxy retries a write with a new timestamp if a majority refuses it (proxy/write/timestamps.py). But a write that a
+majority has had, by any route, may have been read. With a new timestamp it would reappear after the write that replaced
+it. A server therefore remembers the writes that it has received by replication, and responds to the late request as if
+it had executed it.
+
+In the listing, a replaced write is represented by the row of the current version. That version may not be acknowledged
+yet, and its row may not be on a majority. The server therefore sends that row for the late write too
+(proxy/consistency/row_quorum.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.core.errors import Conflict
+from objstore.core.http.headers import LATER, is_true
+from objstore.core.names import BackendPath
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.dispatch import Handler
+from objstore.http.wsgi.errors import refused
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.object.consistency.write_notes import Notes, key
+from objstore.object.context import ObjectContext
+from objstore.object.updates.container_updates import MoreHeaders, Report, container_replicas
+from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
+from objstore.wire import update_targets
+from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_update import ContainerUpdate, listed
+from objstore.wire.object_read import CHANGED
+from objstore.wire.update_targets import AGAIN, LISTED
+
+_DONE = {"PUT": HTTPStatus.CREATED, "POST": HTTPStatus.ACCEPTED, "DELETE": HTTPStatus.NO_CONTENT}
+_REPLACED = frozenset({HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND})
+
+
+class LateWrites:
+    """A wrapper for the handlers of PUT, POST and DELETE. It must be created before the workers are forked."""
+
+    def __init__(self, context: ObjectContext) -> None:
+        self._context = context
+        self._notes = Notes()
+
+    def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+        """Wraps the handlers of replicated writes, by method."""
+        return {method: self._remembering(handler) for method, handler in handlers.items()}
+
+    def of_proxies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+        """Wraps the handlers of writes from proxies, by method.
+
+        A proxy repeats a POST if other replicas lacked the object, and that repetition counts as late too.
+        """
+        handlers = {**handlers, "POST": self._remembering(handlers["POST"])}
+        return {method: self._recalling(handler) for method, handler in handlers.items()}
+
+    def _remembering(self, handler: Handler) -> Handler:
+        def handle(request: Request) -> Response:
+            response = handler(request)
+            if is_stored(request, response) and LATER not in response.headers:
+                self._notes[self._key(request)] = 1
+            return response
+
+        return handle
+
+    def _recalling(self, handler: Handler) -> Handler:
+        def handle(request: Request) -> Response:
+            try:
+                response = handler(request)
+            except Conflict as error:
+                response = refused(error, {})
+            return self._late(request, response) if response.status in _REPLACED else response
+
+        return handle
+
+    def _late(self, request: Request, refusal: Response) -> Response:
+        is_last = Order.of(request.header) is Order.LAST
+        was_replicated = is_last and self._notes[self._key(request)]
+        if not (was_replicated or (is_last and _is_deleted_later(request, refusal)) or is_true(request.header(AGAIN))):
+            return refusal
+        rows = {LISTED: refusal.headers[LISTED]} if LISTED in refusal.headers else self._report(request)
+        if not was_replicated:
+            refusal.headers |= rows
+            return refusal
+        _, address = self._context.locate(request)
+        own = self._context.vote(address) | self._context.primaries(address)
+        return plain(_DONE[request.method], headers={**rows, **own})
+
+    def _report(self, request: Request) -> MoreHeaders:
+        """Sends the row of the current version, if that version is this write or a newer one."""
+        path, address = self._context.locate(request)
+        _, stored = self._context.stat(address)
+        if stored.timestamp is None or stored.timestamp < request.timestamp():
+            return update_targets.listed(())
+        reports = [Report(_row(path, address.policy_index, stored), container_replicas(request, path))]
+        return self._context.updates.send(address.device, address.policy_index, reports, is_again=True)
+
+    def _key(self, request: Request) -> int:
+        """Returns the key of a write's note. It includes the ETag, because two proxies may give different bodies the
+        same timestamp."""
+        _, address = self._context.locate(request)
+        etag = (request.header("etag") or "").strip('"') if request.method == "PUT" else ""
+        return key(address, request.timestamp(), request.method, etag)
+
+
+def is_stored(request: Request, response: Response) -> bool:
+    """Returns whether a write with this response is on disk. A DELETE stores a tombstone even if there was no
+    object."""
+    is_own = response.headers.get(CHANGED) == request.timestamp().internal
+    return is_success(response.status) or (is_own and response.status != HTTPStatus.CONFLICT)
+
+
+def _is_deleted_later(request: Request, refusal: Response) -> bool:
+    """Returns whether a DELETE has met a newer tombstone. It then counts as done, although nothing was written."""
+    is_gone = request.method == "DELETE" and refusal.status == HTTPStatus.NOT_FOUND
+    return is_gone and timestamp_in(refusal.headers, CHANGED) > request.timestamp()
+
+
+def _row(path: BackendPath, policy_index: int, stored: StoredObject | Absent) -> ContainerUpdate:
+    """Returns the row that the latest write has sent."""
+    if isinstance(stored, Absent):
+        assert stored.timestamp is not None
+        return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)
+    size, content_type, etag = listed(stored.size, stored.headers)
+    if stored.content_type_timestamp > stored.data_timestamp:
+        content_type = stored.headers.get(CONTENT_TYPE, "")
+    return ContainerUpdate(
+        "PUT", *path.of_object, policy_index, stored.data_timestamp,
+        size, content_type, etag, stored.content_type_timestamp, stored.timestamp,
+    )  # fmt: skip

@@ -1,0 +1,132 @@
+"""Converts the subrequests of an SSYNC session (wire/replication/ssync.py) into requests for the ordinary handlers.
+
+Subrequests come from a peer, and may be wrong or malicious. They can never make this server call another one. A PUT
+must carry the ETag of its body, and the body is verified before the object is committed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import TypeVar
+
+from objstore.core.errors import BadRequest, ClientDisconnected
+from objstore.core.http.headers import environ_key
+from objstore.http.body import RequestBody
+from objstore.http.wsgi.request import Request
+from objstore.wire.object_change import REPLICATED_HEADERS, REPLICATION
+from objstore.wire.replication.ssync import NO_COMMIT, Subrequest
+from objstore.wire.request import POLICY_INDEX
+
+A = TypeVar("A")
+T = TypeVar("T")
+
+DISCARD_BYTES = 1 << 18
+
+_ETAG = re.compile(r"\"?[0-9a-fA-F]{32}\"?")
+_CONTROL_PREFIXES = ("x-backend-", "x-container-", "x-account-", "x-delete-at-", "x-if-", "if-")
+"""The prefixes of headers that instruct a server, for example to call another one. They are never stored with an
+object."""
+_NOT_METADATA = frozenset(
+    {"content-length", "content-type", "content-type-timestamp", "etag", "x-timestamp", NO_COMMIT}
+)
+
+
+class DetachableBody:
+    """The body of an SSYNC request, for a reader that may outlive the request.
+
+    After detach(), reads raise ClientDisconnected and no longer touch the connection.
+
+    is_reading: Whether a read is waiting for the connection.
+    """
+
+    def __init__(self, source: RequestBody) -> None:
+        self._source = source
+        self._is_detached = False
+        self.is_reading = False
+
+    def detach(self) -> None:
+        self._is_detached = True
+
+    def readline(self, limit: int = -1) -> bytes:
+        return self._read(self._source.readline, limit)
+
+    def readinto(self, buffer: memoryview) -> int:
+        return self._read(self._source.readinto, buffer)
+
+    def _read(self, read: Callable[[A], T], argument: A) -> T:
+        if self._is_detached:
+            raise ClientDisconnected("the SSYNC session has ended")
+        self.is_reading = True
+        try:
+            return read(argument)
+        finally:
+            self.is_reading = False
+
+
+class LimitedBody:
+    """A view of the next `length` bytes of another body."""
+
+    def __init__(self, source: DetachableBody, length: int) -> None:
+        self._source = source
+        self.left = length
+
+    def readinto(self, buffer: memoryview) -> int:
+        if not self.left:
+            return 0
+        count = self._source.readinto(buffer[: self.left])
+        if not count:
+            raise ClientDisconnected(f"the session ended {self.left} bytes before the end of a body")
+        self.left -= count
+        return count
+
+    def discard(self) -> None:
+        """Skips the unread rest of the body."""
+        buffer = memoryview(bytearray(min(self.left, DISCARD_BYTES)))
+        while self.left:
+            self.readinto(buffer)
+
+    def read(self, size: int = -1) -> bytes:
+        buffer = bytearray(min(self.left, size) if size >= 0 else self.left)
+        view = memoryview(buffer)
+        filled = 0
+        while filled < len(buffer):
+            filled += self.readinto(view[filled:])
+        return bytes(buffer)
+
+    def read_some(self, size: int) -> bytes:
+        buffer = bytearray(min(self.left, size))
+        return bytes(buffer[: self.readinto(memoryview(buffer))])
+
+    def readline(self, limit: int = -1) -> bytes:
+        raise AssertionError("objects have no lines")
+
+    def continue_with(self, headers: list[tuple[str, str]]) -> None:
+        raise BadRequest("SSYNC does not support footers")
+
+    def begin_next_sequence(self, headers: list[tuple[str, str]]) -> None:
+        raise BadRequest("SSYNC does not support footers")
+
+
+def request_of(sub: Subrequest, device: str, partition: str, policy_index: int, body: LimitedBody) -> Request:
+    """Returns the request for an ordinary handler. Raises BadRequest."""
+    if sub.method == "PUT" and not _ETAG.fullmatch(sub.headers.get("etag", "")):
+        raise BadRequest("the ETag of the body is missing")
+    metadata = [name for name in sub.headers if name not in _NOT_METADATA and not name.startswith(_CONTROL_PREFIXES)]
+    if any(" " in name for name in metadata):
+        raise BadRequest("a header name contains a space")
+    environ: dict[str, object] = {
+        environ_key(name): sub.headers[name]
+        for name in (*metadata, "x-timestamp", "content-type", "content-type-timestamp", "etag")
+        if name in sub.headers
+    }
+    environ |= {
+        "REQUEST_METHOD": sub.method,
+        "PATH_INFO": f"/{device}/{partition}{sub.path}",
+        "CONTENT_LENGTH": str(sub.length),
+        environ_key(REPLICATION): "True",
+        environ_key(REPLICATED_HEADERS): " ".join(metadata),
+        environ_key(POLICY_INDEX): str(policy_index),
+        "wsgi.input": body,
+    }
+    return Request(environ)

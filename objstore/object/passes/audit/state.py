@@ -1,0 +1,82 @@
+"""The saved progress of a drive's audit: the partitions that remain after a restart.
+
+    <device>/objects[-N]/auditor_status_ALL.json      {"partitions": ["12", "731"]}
+    <device>/objects[-N]/auditor_status_ZBF.json
+
+The file is written at most once a minute, and emptied at the end of the audit. It only saves work. If it is missing or
+damaged, or names only partitions that do not exist, the audit restarts. See doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from objstore.runtime.disk.fs import Fs
+
+WRITE_INTERVAL_S = 60.0
+SIZE_LIMIT = 64 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class Loaded:
+    """The content of a state file.
+
+    partitions: The remaining partitions. It is empty if there is no audit to resume.
+    problem: The error in the file, or "".
+    """
+
+    partitions: tuple[str, ...] = ()
+    problem: str = ""
+
+
+def state_path(data_directory: str, mode: str) -> str:
+    return f"{data_directory}/auditor_status_{mode}.json"
+
+
+def load(fs: Fs, path: str) -> Loaded:
+    """Loads a state file. I/O errors and invalid content are returned as a problem, never raised."""
+    try:
+        content = fs.content(path)
+    except OSError as error:
+        return Loaded(problem=f"{path}: cannot be read ({error.strerror}); the audit restarts")
+    return Loaded() if content is None else parsed(content, path)
+
+
+def parsed(content: bytes, path: str) -> Loaded:
+    """Parses the content of a state file. Pure."""
+    problem = f'{path}: expected {{"partitions": [decimal names]}}; the audit restarts'
+    try:
+        found = json.loads(content[:SIZE_LIMIT])
+    except (ValueError, RecursionError):
+        return Loaded(problem=problem)
+    partitions = found.get("partitions") if isinstance(found, dict) else None
+    if not isinstance(partitions, list) or not all(_is_partition(name) for name in partitions):
+        return Loaded(problem=problem)
+    return Loaded(tuple(dict.fromkeys(partitions)))
+
+
+class Progress:
+    """The remaining partitions of one drive, policy and mode. It is not thread-safe, and write() may block."""
+
+    def __init__(self, fs: Fs, path: str, partitions: Iterable[str], now_s: float) -> None:
+        """Starts tracking. `now_s` is monotonic time."""
+        self._fs = fs
+        self._path = path
+        self._remaining = dict.fromkeys(partitions)
+        self._written_s = now_s
+
+    def done(self, partition: str, now_s: float) -> bool:
+        """Marks a partition as done, and returns whether write() is due."""
+        self._remaining.pop(partition, None)
+        return not self._remaining or now_s - self._written_s >= WRITE_INTERVAL_S
+
+    def write(self, now_s: float) -> None:
+        """Saves the remaining partitions. Raises OSError."""
+        self._written_s = now_s
+        self._fs.replace_file(self._path, json.dumps({"partitions": list(self._remaining)}).encode())
+
+
+def _is_partition(name: object) -> bool:
+    return isinstance(name, str) and name.isascii() and name.isdigit()

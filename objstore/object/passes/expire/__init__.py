@@ -1,0 +1,1 @@
+"""The object expirer, which deletes objects whose X-Delete-At has passed."""

@@ -1,0 +1,183 @@
+"""Batch deletion of expired objects, directly on their object servers and with one container update per container.
+
+Deleting one object through the proxy (object/passes/expire/daemon.py) costs the daemon more than it costs the servers,
+and a separate row for each object costs even more. The daemon therefore bypasses the proxy if the container is not
+sharded and all primaries of an object respond consistently:
+
+1. It checks the object on every primary, as the proxy would for X-Newest (object/passes/expire/plan.py).
+2. Every primary deletes the object, if its X-Delete-At still matches the entry.
+3. The rows go to the container's primaries in one UPDATE, which a quorum must accept.
+4. Only then may the caller remove the entries.
+
+Requests about many objects are combined into one if the server supports that (peers/batch_client.py), because the HTTP
+overhead of each exceeds its work on both sides. Objects with any other response are left to the proxy, which handles
+handoffs and deferred updates. A crash after step 2 leaves entries whose objects have that step's tombstone, and the
+next pass sends their rows.
+
+See doc/formats/objects.md and doc/formats/servers.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from objstore.core.hashing import HashSecrets
+from objstore.core.http.headers import title
+from objstore.core.names import quoted
+from objstore.http.status import HTTPStatus
+from objstore.object.passes.expire.plan import Verdict, is_of_expirer, look_verdict
+from objstore.peers.batch_client import BatchClient, Question
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Reply
+from objstore.peers.queue_rows import Removal
+from objstore.ring.model import Node, Ring
+from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import several
+from objstore.wire.expiry_queue import Task
+from objstore.wire.object_change import expiration
+from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.request import of_policy
+
+TASKS_AT_ONCE = 40
+"""The number of objects in one group. Each is checked on all of its primaries."""
+GROUPS_AT_ONCE = 2
+"""The number of groups that one process handles concurrently."""
+CONTAINERS_AT_ONCE = 16
+"""The number of containers whose rows one call removes concurrently."""
+
+
+class RowRemover(Protocol):
+    """The part of peers.queue_rows.QueueRows that this module uses."""
+
+    def remove(
+        self, account: str, container: str, rows: list[Removal], *, policy_index: int = 0, by_quorum: bool = False
+    ) -> bool: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """The result on which all primaries of a task's object agree.
+
+    has_row: Whether the container may still list the object.
+    """
+
+    verdict: Verdict
+    has_row: bool = False
+
+
+class TogetherExpirer:
+    """The batch expirer of one process.
+
+    ring: Returns a policy's ring, or None for an unknown policy.
+    reclaim_age_s: The expirer's reclaim_age.
+    """
+
+    def __init__(
+        self,
+        client: BatchClient,
+        ring: Callable[[int], Ring | None],
+        secrets: HashSecrets,
+        rows: RowRemover,
+        reclaim_age_s: float,
+    ) -> None:
+        self._client = client
+        self._ring = ring
+        self._secrets = secrets
+        self._rows = rows
+        self._reclaim_age_s = reclaim_age_s
+        self._slots = green.Semaphore(GROUPS_AT_ONCE)
+
+    def expire(self, tasks: Mapping[Task, int], now_s: float) -> dict[Task, Verdict]:
+        """Runs the tasks and returns their results. Tasks without a result must go through the proxy.
+
+        tasks: The tasks, each with its object's policy index. Their containers must not be sharded.
+        """
+        located = [
+            _Located.of(task, policy_index, ring, self._secrets)
+            for task, policy_index in tasks.items()
+            if (ring := self._ring(policy_index)) is not None and ring.next_part_power is None
+        ]
+        results: dict[_Located, Finding] = {}
+        for start in range(0, len(located), TASKS_AT_ONCE):
+            with self._slots:
+                results |= self._group(located[start : start + TASKS_AT_ONCE], now_s)
+        unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row])
+        return {
+            each.task: Verdict.FAILED if each in unreported else outcome.verdict for each, outcome in results.items()
+        }
+
+    def _unreported(self, gone: Sequence[_Located]) -> set[_Located]:
+        """Removes the objects' rows, and returns the objects whose containers did not accept that."""
+        by_container: dict[tuple[str, str, int], list[_Located]] = {}
+        for each in gone:
+            by_container.setdefault((each.task.account, each.task.container, each.policy_index), []).append(each)
+        groups = list(by_container.values())
+        are_removed = several(CONTAINERS_AT_ONCE, self._remove_rows, groups)
+        return {each for some, is_removed in zip(groups, are_removed, strict=True) if not is_removed for each in some}
+
+    def _remove_rows(self, gone: Sequence[_Located]) -> bool:
+        """Removes the rows of one container."""
+        first, rows = gone[0], [Removal(each.task.obj, each.task.at) for each in gone]
+        names = first.task.account, first.task.container
+        return self._rows.remove(*names, rows, policy_index=first.policy_index, by_quorum=True)
+
+    def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, Finding]:
+        """Checks a group of objects, deletes those that are due on all primaries, and returns the results."""
+        heads = self._send_to_primaries(group, "HEAD", lambda _: {OPEN_EXPIRED: "true"})
+        results = {
+            each: found
+            for each, responses in zip(group, heads, strict=True)
+            if (found := self._agreed_result(each.task, responses, now_s)) is not None
+        }
+        due = [each for each, found in results.items() if found.verdict is Verdict.DELETE]
+        for each, responses in zip(
+            due, self._send_to_primaries(due, "DELETE", lambda task: expiration(task.at)), strict=True
+        ):
+            if all(isinstance(response, Reply) and response.is_success for response in responses):
+                results[each] = Finding(Verdict.DONE, has_row=True)
+            else:
+                del results[each]
+        return results
+
+    def _send_to_primaries(
+        self, group: Sequence[_Located], method: str, headers: Callable[[Task], Mapping[str, str]]
+    ) -> list[list[Reply | NodeFailure]]:
+        """Sends a request to the primaries of each object, and returns the responses per object."""
+        queries = []
+        for each in group:
+            lines = [of_policy(each.policy_index)]
+            lines += [(title(name), value) for name, value in headers(each.task).items()]
+            queries += [Question(node, method, each.path, lines) for node in each.nodes]
+        responses = iter(self._client.ask(queries))
+        return [[next(responses) for _ in each.nodes] for each in group]
+
+    def _agreed_result(self, task: Task, responses: Sequence[Reply | NodeFailure], now_s: float) -> Finding | None:
+        """Returns the result on which all primaries agree, or None if they differ or one has not responded."""
+        replies = [response for response in responses if isinstance(response, Reply)]
+        if len(replies) < len(responses) or not replies or task.is_unconditional:
+            return None
+        age_s = now_s - task.at.seconds
+        found = {look_verdict(task, reply.status, reply.headers, age_s, self._reclaim_age_s) for reply in replies}
+        if found == {Verdict.DELETE}:
+            return Finding(Verdict.DELETE)
+        if found == {Verdict.DONE} and all(reply.status == HTTPStatus.NOT_FOUND for reply in replies):
+            return Finding(Verdict.DONE, has_row=any(is_of_expirer(task, reply.headers) for reply in replies))
+        return None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Located:
+    """A task and its object's location. `path` is the request path after the drive's name."""
+
+    task: Task
+    policy_index: int
+    nodes: Sequence[Node]
+    path: str
+
+    @classmethod
+    def of(cls, task: Task, policy_index: int, ring: Ring, secrets: HashSecrets) -> _Located:
+        partition = ring.partition(secrets.digest(task.account, task.container, task.obj))
+        path = quoted(f"/{partition}/{task.account}/{task.container}/{task.obj}")
+        return cls(task, policy_index, ring.primaries(partition), path)

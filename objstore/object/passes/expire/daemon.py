@@ -1,0 +1,317 @@
+"""The object expirer, which deletes objects whose X-Delete-At has passed.
+
+Writes record expiry times in a queue, the account .expiring_objects. It has 100 containers per day, over which object
+names are spread, and one entry per object. A pass has one job for each of these 100 slices. daemon/node_share.py
+decides which containers this node handles, so nodes need no numbers, and a node that is down is covered by another.
+
+For each due entry, the expirer checks the newest replica, and deletes the object with its X-Delete-At as the timestamp.
+It removes the entry only after the deletion is confirmed. Where possible, it deletes objects in batches without the
+proxy (object/passes/expire/batch.py).
+
+The next pass repeats any interrupted work, and recognizes an already deleted object by its tombstone. See
+doc/formats/objects.md. Source: tests/vectors/wire/expirer.jsonl.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from objstore.config.errors import ConfigError, ConfigProblem
+from objstore.config.settings import reads
+from objstore.daemon.context import Surroundings
+from objstore.daemon.node_share import TAKEOVER_S, Shares, belongs
+from objstore.daemon.pace import Pace
+from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
+from objstore.object.passes.expire.batch import TogetherExpirer
+from objstore.object.passes.expire.plan import Verdict, delete_verdict, home_of, is_of_expirer, look_verdict
+from objstore.object.passes.expire.settings import DELAY_PREFIX, ObjectExpirerSettings, delays_of
+from objstore.object.passes.local_rings import RingBook
+from objstore.peers.batch_client import BatchClient
+from objstore.peers.clocks import seconds_ahead
+from objstore.peers.queue_rows import QueueRows, Removal, direct_client
+from objstore.peers.recent_timeouts import RecentTimeouts
+from objstore.ring.model import Node
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.wire.expiry_queue import Task, task_of
+from objstore.wire.object_change import expiration
+from objstore.wire.object_read import OPEN_EXPIRED
+
+SLICES = 100
+"""The number of jobs in a pass, which equals the number of queue containers per day."""
+AT_ONCE = 200
+"""The number of entries per batch. The finished entries of a batch are removed in one request."""
+_log = logging.getLogger("objstore.object.expirer")
+
+
+class QueueRemover(Protocol):
+    """The part of peers.queue_rows.QueueRows that the expirer uses."""
+
+    def remove(self, account: str, container: str, rows: list[Removal], *, one_by_one: bool = False) -> bool: ...
+
+
+class Together(Protocol):
+    """The part of BatchExpirer that the expirer uses."""
+
+    def expire(self, tasks: Mapping[Task, int], now_s: float) -> dict[Task, Verdict]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ExpireJob(Job):
+    """The queue containers whose number modulo SLICES equals `slice`."""
+
+    slice: int
+
+
+class ObjectExpirer:
+    """The Pass of the object expirer.
+
+    rank: Returns the number of nodes that precede this one for a queue container (daemon/node_share.py).
+    """
+
+    name = "object-expirer"
+
+    def __init__(
+        self,
+        settings: ObjectExpirerSettings,
+        client: InternalClient,
+        queue: QueueRemover,
+        rank: Callable[[str], int],
+        clock: Clock,
+        together: Together | None = None,
+        lead_s: Callable[[], float] = lambda: 0.0,
+    ) -> None:
+        """Creates the expirer. Raises ValueError for an invalid delay_reaping_* setting.
+
+        together: The batch expirer, or None to send every request through the proxy.
+        lead_s: Returns how far this node's clock is ahead of the others. It is called once per pass.
+        """
+        self._settings = settings
+        self._client = client
+        self._queue = queue
+        self._rank = rank
+        self._clock = clock
+        self._measured_lead_s = lead_s
+        self._lead_s = 0.0
+        self._delays, problems = delays_of(settings.extra)
+        if problems:
+            raise ValueError("; ".join(problems))
+        self._account = f".{settings.expiring_objects_account_name}"
+        self._pace = Pace(settings.tasks_per_second)
+        self._together = together
+        self._containers: list[str] | None = None
+        self._policies: dict[tuple[str, str], int | None] = {}
+        self._listing = green.Semaphore(1)
+
+    def jobs(self, scope: Scope) -> Iterator[ExpireJob]:
+        self._containers = None
+        self._policies = {}
+        if self._settings.dequeue_from_legacy:
+            for number in range(SLICES):
+                yield ExpireJob(f"{self._account}/{number:02d}", "", number)
+
+    def run(self, job: ExpireJob) -> Counts:
+        counts: Counter[str] = Counter()
+        for container in self._due(counts):
+            if int(container) % SLICES == job.slice:
+                # Numbered daemons split the work by entry, and do not take over from each other.
+                rank = 0 if self._settings.processes else self._rank(container)
+                try:
+                    self._process_container(container, rank, counts)
+                except ListingFailed as error:
+                    self._count_unlisted(error, counts)
+        return counts
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        return {
+            "object_expiration_pass": report.elapsed_s,
+            "expired_last_pass": report.counts.get(Verdict.DONE.value, 0),
+        }
+
+    # The queue
+
+    def _due(self, counts: Counter[str]) -> list[str]:
+        """Returns the queue containers that may hold due entries, oldest first. They are listed once per pass."""
+        with self._listing:
+            if self._containers is None:
+                self._compare_clocks()
+                self._containers = []
+                now_s = self._now_s()
+                try:
+                    for page in self._client.pages(f"/v1/{self._account}"):
+                        names = [str(row.get("name", "")) for row in page.rows]
+                        self._containers += [name for name in names if _is_number(name) and int(name) <= now_s]
+                except ListingFailed as error:
+                    self._count_unlisted(error, counts)
+            return self._containers
+
+    def _compare_clocks(self) -> None:
+        lead_s = self._measured_lead_s()
+        if lead_s and not self._lead_s:
+            _log.error(
+                "this node's clock is %.0f s ahead of the others, so expiry follows their clocks; synchronize it "
+                "with chrony or systemd-timesyncd",
+                lead_s,
+            )
+        self._lead_s = lead_s
+
+    def _now_s(self) -> float:
+        """Returns the Unix time that decides what is due.
+
+        It is never ahead of the other nodes' clocks, because an object that is deleted too early is lost.
+        """
+        return self._clock.now().seconds - self._lead_s
+
+    def _process_container(self, container: str, rank: int, counts: Counter[str]) -> None:
+        """Processes the due entries of one container. Raises ListingFailed.
+
+        rank: If it is 0, all due entries are processed. Otherwise, only those that are overdue by `rank` times
+        TAKEOVER_S are.
+        """
+        until_s = int(self._now_s() - rank * TAKEOVER_S)
+        is_seen = False
+        for page in self._client.pages(f"/v1/{self._account}/{container}", f"{max(0, until_s) + 1:010d}"):
+            is_seen = True
+            due = [task for row in page.rows if (task := self._task(container, row)) is not None]
+            for start in range(0, len(due), AT_ONCE):
+                gone = self._expire_all(due[start : start + AT_ONCE], counts)
+                now = self._clock.now()
+                self._remove(container, [Removal(task.entry, now) for task in gone], page.is_sharded, counts)
+        if not is_seen and not rank:
+            self._drop_if_past(container)
+
+    def _task(self, container: str, row: dict[str, Any]) -> Task | None:
+        """Returns the task of a row, or None if it is not due or belongs to another daemon."""
+        settings = self._settings
+        entry = str(row.get("name", ""))
+        task = task_of(entry, str(row.get("content_type", "")))
+        if task is None or not belongs(container, entry, settings.process, settings.processes):
+            return None
+        delays = self._delays
+        delay_s = delays.get((task.account, task.container), delays.get((task.account, ""), 0.0)) if delays else 0.0
+        return task if task.at.seconds + delay_s <= self._now_s() else None
+
+    def _remove(self, container: str, done: list[Removal], is_sharded: bool, counts: Counter[str]) -> None:
+        if done and not self._queue.remove(self._account, container, done, one_by_one=is_sharded):
+            _log.warning("container=%s: no server accepted the removal of %d entries; will retry", container, len(done))
+            counts[FAILURES] += 1
+
+    @staticmethod
+    def _count_unlisted(error: ListingFailed, counts: Counter[str]) -> None:
+        _log.warning("%s: the queue cannot be listed; will retry", error)
+        counts[FAILURES] += 1
+
+    def _drop_if_past(self, container: str) -> None:
+        """Deletes an empty container of a day long past.
+
+        A server that still holds an entry refuses the deletion, and late entries recreate the container.
+        """
+        past_s = self._now_s() - 2 * self._settings.expiring_objects_container_divisor
+        if int(container) < past_s - SLICES:
+            self._client.request("DELETE", f"/v1/{self._account}/{container}").discard()
+
+    # Batches
+
+    def _expire_all(self, tasks: Sequence[Task], counts: Counter[str]) -> list[Task]:
+        """Deletes the tasks' objects, and returns the tasks whose entries can be removed."""
+        gone: list[Task] = []
+        results = self._expire_batch(tasks)
+        for task in tasks:
+            result = results.get(task) or self._expire(task)
+            counts[result.value] += 1
+            if result in (Verdict.DONE, Verdict.DROPPED):
+                gone.append(task)
+        return gone
+
+    def _expire_batch(self, tasks: Sequence[Task]) -> dict[Task, Verdict]:
+        """Runs the tasks as a batch without the proxy, and returns the results of those for which that was possible."""
+        if self._together is None or len(tasks) < 2:
+            return {}
+        policies = {names: self._policy_of(names) for names in {(task.account, task.container) for task in tasks}}
+        located = {task: policy for task in tasks if (policy := policies[task.account, task.container]) is not None}
+        self._pause(len(located))
+        return self._together.expire(located, self._now_s())
+
+    def _policy_of(self, names: tuple[str, str]) -> int | None:
+        """Returns the container's policy, or None if it is unknown or the container may be sharded.
+
+        The result is cached for the pass. If an object is not found in that policy, it and its entry remain for the
+        next pass.
+        """
+        if names not in self._policies:
+            response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
+            response.discard()
+            self._policies[names] = home_of(response.status, response.headers)
+        return self._policies[names]
+
+    # Single objects
+
+    def _expire(self, task: Task) -> Verdict:
+        """Deletes the object through the proxy."""
+        self._pause()
+        result = self._check_object(task)
+        return self._delete(task) if result is Verdict.DELETE else result
+
+    def _check_object(self, task: Task) -> Verdict:
+        headers = {"X-Newest": "true", OPEN_EXPIRED: "true"}
+        response = self._client.request("HEAD", task.path, headers=headers)
+        response.discard()
+        result = look_verdict(task, response.status, response.headers, self._age_s(task), self._settings.reclaim_age)
+        if result is Verdict.DONE and response.status == HTTPStatus.NOT_FOUND and is_of_expirer(task, response.headers):
+            # The earlier deletion may have been interrupted before the container update. The same DELETE sends it
+            # again.
+            return Verdict.DONE if self._delete(task) is not Verdict.FAILED else Verdict.FAILED
+        return result
+
+    def _delete(self, task: Task) -> Verdict:
+        headers = expiration(task.at, is_unconditional=task.is_unconditional)
+        response = self._client.request("DELETE", task.path, headers=headers)
+        response.discard()
+        return delete_verdict(response.status, self._age_s(task), self._settings.reclaim_age)
+
+    def _age_s(self, task: Task) -> float:
+        return self._now_s() - task.at.seconds
+
+    def _pause(self, count: int = 1) -> None:
+        self._pace.charge(self._clock.monotonic(), count)
+        if (seconds := self._pace.wait_s(self._clock.monotonic())) > 0:
+            green.sleep(seconds)
+
+
+def _is_number(name: str) -> bool:
+    return name.isascii() and name.isdigit() and len(name) <= 10
+
+
+@reads(ObjectExpirerSettings)
+def factory(surroundings: Surroundings[ObjectExpirerSettings]) -> ObjectExpirer:
+    """Raises ConfigError."""
+    settings, cluster = surroundings.settings, surroundings.cluster
+    containers = ReloadingRing(cluster.swift_dir / "container.ring.gz")
+    objects = ReloadingRing(cluster.swift_dir / "object.ring.gz")
+    client = InternalClient(surroundings.pipeline(settings.internal_client_conf_path), "objstore object-expirer")
+    calls = direct_client(unresponsive=RecentTimeouts(surroundings.clock.monotonic))
+    queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
+    rings = RingBook(cluster.swift_dir, cluster.policies)
+    together = TogetherExpirer(BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age)
+    clock = surroundings.clock
+
+    def lead_s() -> float:
+        return seconds_ahead(
+            calls,
+            [Node(device) for device in objects.current.devices if device is not None],
+            lambda: clock.now().seconds,
+        )
+
+    shares = Shares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
+    try:
+        return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s)
+    except ValueError as error:
+        place = str(cluster.swift_dir)
+        raise ConfigError([ConfigProblem(place, surroundings.name, DELAY_PREFIX, "", "", str(error))]) from None

@@ -1,0 +1,89 @@
+"""Identifies this node's drives in the rings, and loads the rings of all policies for a pass."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from objstore.core.policy import Policies
+from objstore.ring.formats.ring_file import RingFileError
+from objstore.ring.model import Device, Node, Ring
+from objstore.ring.reload import ReloadingRing
+
+_log = logging.getLogger("objstore.object-replicator")
+
+
+@dataclass(frozen=True, slots=True)
+class Here:
+    """The identity of the server to which this daemon belongs.
+
+    addresses: The addresses of this node that the rings may use.
+    port: The server's port.
+    """
+
+    addresses: frozenset[str]
+    port: int
+
+    def is_device(self, node: Node, device: str) -> bool:
+        """Returns whether a ring entry is this node's drive of that name."""
+        return node.name == device and self._is_mine(node.device)
+
+    def id_of(self, ring: Ring, device: str) -> int | None:
+        """Returns the ring ID of this node's drive of that name, or None if the ring does not have it."""
+        found = (each for each in ring.devices if each is not None and each.device == device and self._is_mine(each))
+        return next((each.id for each in found), None)
+
+    def has_any_of(self, ring: Ring) -> bool:
+        """Returns whether the ring names this node at all.
+
+        If it does not, the ring may belong to other nodes, or this node's address may be unrecognized. No partition can
+        then be classified as a handoff.
+        """
+        return any(device is not None and self._is_mine(device) for device in ring.devices)
+
+    def region(self, rings: Iterable[Ring]) -> int | None:
+        """Returns the region of this node's drives, or None if no ring names the node."""
+        for ring in rings:
+            for device in ring.devices:
+                if device is not None and self._is_mine(device):
+                    return device.region
+        return None
+
+    def _is_mine(self, device: Device) -> bool:
+        return device.replication_port == self.port and device.replication_ip in self.addresses
+
+    def __str__(self) -> str:
+        return f"{', '.join(sorted(self.addresses))} port {self.port}"
+
+
+@dataclass
+class RingBook:
+    """The object rings.
+
+    seen: The last loaded ring of each policy index, for threads that must not read files or log.
+    """
+
+    swift_dir: Path
+    policies: Policies
+    seen: dict[int, Ring] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self._files: Mapping[int, ReloadingRing] = {
+            policy.index: ReloadingRing(self.swift_dir / f"{policy.ring_name}.ring.gz") for policy in self.policies
+        }
+        for policy in self.policies:
+            self.current(policy.index)
+
+    def current(self, policy_index: int) -> Ring | None:
+        """Returns the current ring, or None if the policy is unknown or has never had a usable ring."""
+        file = self._files.get(policy_index)
+        if file is None:
+            return None
+        try:
+            self.seen[policy_index] = file.current
+        except RingFileError as error:
+            _log.error("policy=%d: %s", policy_index, error)
+            return None
+        return self.seen[policy_index]

@@ -1,0 +1,1 @@
+"""The object replicator, which runs anti-entropy between primaries and reverts handoffs."""

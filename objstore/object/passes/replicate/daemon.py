@@ -1,0 +1,543 @@
+"""The object replicator, which pushes the objects on this node's drives to the drives that the rings assign them to.
+
+The basic job is one partition of one policy on one drive. A primary compares suffix hashes with the other primaries,
+and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
+each peer (replication/in_sync_cache.py). Changed partitions first go through a digest exchange, many per job, and only
+those that differ are compared individually (replication/objects/digest_exchange.py).
+
+A handoff pushes everything to all primaries and then removes its own replica:
+
+1. It takes the partition's replication lock, so that it cannot mistake its own replica for another one.
+2. It offers a batch of objects to every primary, sends those that a primary requests, and offers them again.
+3. A primary has confirmed an object only if it requests nothing of it in a confirming session. The object is then
+   readable and synced there (object/handlers/ssync.py).
+4. An object that every primary has confirmed is removed, if its directory still holds exactly the files that were
+   offered.
+
+The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move.
+
+A crash at any point leaves too many replicas, never too few. Digests decide only what is compared, never what is
+removed. See doc/formats/replication.md.
+"""
+
+from __future__ import annotations
+
+import logging
+import random
+from collections import Counter, deque
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from objstore.consistency.sync_state import WITHOUT_VOTE
+from objstore.core.change_tokens import is_same
+from objstore.core.errors import DeviceUnavailable, DomainError
+from objstore.core.policy import Policies, policy_directory
+from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.object.passes.local_rings import Here, RingBook
+from objstore.object.passes.replicate.timeouts import Absences
+from objstore.object.passes.replicate.transfer import Deliverer, Delivery
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Reply
+from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
+from objstore.replication.backfill import CatchingUp, Lacking
+from objstore.replication.in_sync_cache import Agreements
+from objstore.replication.objects.digest_exchange import Alike, summarise, survey
+from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
+from objstore.replication.objects.ssync_sender import Subject
+from objstore.replication.scrub import Patrol
+from objstore.ring.model import Node, Ring
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.engine import Engine
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.outbox.intent_markers import boot_id, unsafe_since
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.removal import remove_confirmed, remove_partition
+from objstore.storage.files.replica import Replica, inventory, suffixes
+from objstore.wire.replication.summaries import PARTITIONS_MAX, Summary
+
+_log = logging.getLogger("objstore.object-replicator")
+_LOCK_TIMEOUT_S = 5.0
+_NOTHING_DONE = dict.fromkeys(("attempted", "hashmatch", "remove", "rsync", "success", "suffix_sync"), 0)
+"""The counters that recon tools expect even if they are zero."""
+CONFIRMED_AT_ONCE = 500
+"""The number of a handoff's objects per batch. A primary opens and syncs each one before it confirms the batch."""
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionJob(Job):
+    """The replication of one partition.
+
+    partition: The name of its directory.
+    overlooked: The suffixes with out-of-band changes, whose cached hashes are invalid.
+    """
+
+    policy_index: int
+    partition: str
+    overlooked: tuple[str, ...] = ()
+
+    @property
+    def subject(self) -> Subject:
+        return Subject(self.policy_index, self.partition)
+
+
+@dataclass(frozen=True, slots=True)
+class CompareJob(Job):
+    """A check of change tokens with the peers, for partitions that are cached as in sync and have not changed
+    locally."""
+
+    policy_index: int
+    partitions: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SurveyJob(Job):
+    """A digest exchange for partitions whose replicas probably match. The drive was their primary when the job was
+    created."""
+
+    policy_index: int
+    partitions: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CatchUpJob(Job):
+    """The backfill of a drive that may lack data that it has acknowledged."""
+
+    policy_index: int
+    lacking: Lacking
+
+
+@dataclass(frozen=True, slots=True)
+class OutOfService(Job):
+    """A job that reports a drive that the pass cannot read, so that the pass counts as incomplete."""
+
+    reason: str
+
+
+ReplicateJob = PartitionJob | CompareJob | SurveyJob | CatchUpJob | OutOfService
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationRules:
+    """The options for handoffs.
+
+    handoffs_first: Whether handoff partitions are replicated before all others.
+    handoff_delete: The number of primaries that must confirm an object before a handoff removes it. 0 means all.
+    """
+
+    handoffs_first: bool = False
+    handoff_delete: int = 0
+
+
+@dataclass
+class ObjectReplicator:
+    """The Pass of the object replicator.
+
+    random: Shuffles the partitions, so that two nodes do not process them in step.
+    memory: A directory for state that survives a restart, or None to keep none.
+    catching_up: The backfill for each policy index.
+    """
+
+    engine: Engine
+    places: PartitionPlaces
+    policies: Policies
+    rings: RingBook
+    here: Here
+    calls: ReplicateCalls
+    deliverer: Deliverer
+    threads: DeviceThreads
+    clock: Clock
+    rules: ReplicationRules = ReplicationRules()
+    random: random.Random = field(default_factory=random.Random)
+    memory: Path | None = None
+    catching_up: Mapping[int, CatchingUp] = field(default_factory=dict)
+    name: str = "object-replicator"
+
+    def __post_init__(self) -> None:
+        self._scope = Scope()
+        self.absences = Absences(self.clock)
+        self._patrol: Patrol[tuple[str, ...]] = Patrol(self.clock.monotonic)
+        self._agreements: dict[tuple[str, int], Agreements] = {}
+        self._cached_rings: dict[int, Ring] = {}
+        self._changed: deque[ReplicateJob] = deque()
+
+    # Job discovery
+
+    def jobs(self, scope: Scope) -> Iterator[ReplicateJob]:
+        self._scope = scope
+        self._changed.clear()
+        rings = self.rings.seen
+        if not any(self.here.has_any_of(ring) for ring in rings.values()):
+            return  # finished() logs this.
+        devices = [device for device in self.places.devices.names() if scope.has_device(device)]
+        left_out = [device for device in self.places.devices.all_names() if device not in devices]
+        yield from self._out_of_service(scope, rings.values(), among=left_out)
+        later: list[ReplicateJob] = []
+        for policy in self.policies:
+            ring = rings.get(policy.index)
+            if ring is None or not scope.has_policy(policy.index) or _is_growing(ring):
+                continue
+            for device in devices:
+                yield from self._backfill_jobs(device, policy.index, ring)
+                try:
+                    for job in self._of_device(device, policy.index, ring, scope):
+                        if self.rules.handoffs_first and not self._is_handoff(job, ring):
+                            later.append(job)
+                        else:
+                            yield job
+                except DeviceUnavailable:
+                    continue
+                except OSError as error:
+                    yield OutOfService(_place(device, policy.index), device, str(error))
+        yield from later
+        yield from self._out_of_service(scope, rings.values(), among=devices)
+
+    def _out_of_service(self, scope: Scope, rings: Collection[Ring], among: Sequence[str]) -> Iterator[OutOfService]:
+        for device in filter(scope.has_device, among):
+            try:
+                self.threads.check(device)
+            except DeviceUnavailable as error:
+                if any(self.here.id_of(ring, device) is not None for ring in rings):
+                    yield OutOfService(device, device, str(error))
+
+    def _backfill_jobs(self, device: str, policy_index: int, ring: Ring) -> Iterator[CatchUpJob]:
+        own, catching_up = self.here.id_of(ring, device), self.catching_up.get(policy_index)
+        if own is None or catching_up is None:
+            return
+        try:
+            lacking = catching_up.lacking(device, ring, own)
+        except OSError as error:
+            _log.warning("device=%s: cannot store the sync state: %s", device, error)
+            return
+        if lacking is not None:
+            yield CatchUpJob(f"{_place(device, policy_index)}: backfill", device, policy_index, lacking)
+
+    def further_jobs(self) -> Iterator[ReplicateJob]:
+        while self._changed:
+            yield self._changed.popleft()
+
+    def _of_device(self, device: str, policy_index: int, ring: Ring, scope: Scope) -> Iterator[ReplicateJob]:
+        found = [int(name) for name in self.places.on_device(device, policy_index)]
+        partitions = sorted(filter(scope.has_partition, found))
+        agreements = self._cache_of(device, policy_index, ring)
+        stamps = self.places.stamps(device, policy_index, partitions, self.clock.now().seconds)
+        overlooked = self._scrub(device, policy_index, partitions)
+        equal: list[int] = []
+        others: list[int] = []
+        for partition, stamp in zip(partitions, stamps, strict=True):
+            is_equal = partition not in overlooked and agreements.holds(partition, stamp)
+            (equal if is_equal else others).append(partition)
+        if equal:
+            yield CompareJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
+        self.random.shuffle(others)
+        to_exchange = []
+        for partition in others:
+            if partition in overlooked or self._peers(device, ring, partition) is None:
+                yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
+            else:
+                to_exchange.append(partition)
+        yield from _digest_jobs(device, policy_index, to_exchange)
+
+    def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[Node] | None:
+        """Returns the other primaries, or None if the drive is not a primary."""
+        if partition >= ring.partition_count:
+            return None
+        role = role_of(ring.members(partition), lambda node: self.here.is_device(node, device))
+        return None if role.is_handoff else role.peers
+
+    def _cache_of(self, device: str, policy_index: int, ring: Ring) -> Agreements:
+        """Returns the drive's in-sync cache. A new ring clears it, because it may name different replicas."""
+        if self._cached_rings.get(policy_index) is not ring:
+            self._cached_rings[policy_index] = ring
+            for key in [key for key in self._agreements if key[1] == policy_index]:
+                del self._agreements[key]
+        agreements = self._agreements.get((device, policy_index))
+        if agreements is None:
+            agreements = Agreements(self.clock.monotonic, self.random.uniform)
+            self._agreements[device, policy_index] = agreements
+            if self.memory is not None:
+                memory = self._cache_path(self.memory, device, policy_index)
+                agreements.load(memory, partial(self._primaries_with, device, ring))
+        return agreements
+
+    def _primaries_with(self, device: str, ring: Ring, partition: int) -> Sequence[Node]:
+        """Returns a partition's primaries if the drive is one of them, and nothing otherwise.
+
+        A handoff must revert its data, even if the partition was in sync under the previous ring.
+        """
+        found = ring.members(partition)
+        return found if any(self.here.is_device(node, device) for node in found) else ()
+
+    def _cache_path(self, directory: Path, device: str, policy_index: int) -> Path:
+        return directory / f"{self.name}-{device}-{policy_index}.agreements"
+
+    def _scrub(self, device: str, policy_index: int, partitions: list[int]) -> dict[int, tuple[str, ...]]:
+        def look(partition: int, is_quick: bool) -> tuple[tuple[str, ...], int]:
+            try:
+                found = self.engine.overlooked(device, policy_index, str(partition), is_quick=is_quick)
+            except (DomainError, OSError):
+                return (), 1  # The partition then has no change token either, so its job reports the error.
+            return found.suffixes, found.looks
+
+        return dict(self._patrol.walk(self.places.root(device, policy_index), partitions, look)) if partitions else {}
+
+    def _is_handoff(self, job: ReplicateJob, ring: Ring) -> bool:
+        if not isinstance(job, PartitionJob):
+            return False
+        number = int(job.partition)
+        return number < ring.partition_count and self._peers(job.device, ring, number) is None
+
+    # Job execution
+
+    def run(self, job: ReplicateJob) -> Counts:
+        if isinstance(job, OutOfService):
+            _log.warning("job=%s: not replicated: %s", job.key, job.reason)
+            return {FAILURES: 1}
+        if isinstance(job, CatchUpJob):
+            return self._backfill(job)
+        if isinstance(job, SurveyJob):
+            return self._exchange_digests(job)
+        return self._compare(job) if isinstance(job, CompareJob) else self._replicate(job)
+
+    def _backfill(self, job: CatchUpJob) -> Counts:
+        try:
+            run = partial(self.threads.run, job.device)
+            return {WITHOUT_VOTE: self.catching_up[job.policy_index].catch_up(job.device, job.lacking, run)}
+        except OSError as error:
+            _log.warning("job=%s: %s", job.key, error)
+            return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
+
+    def _compare(self, job: CompareJob) -> Counts:
+        """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
+
+        def ask(node: Node, partition: int, question: bytes) -> Reply | NodeFailure:
+            absent = self.absences.of(node)
+            if absent is not None:
+                return absent
+            response = self.calls.stamps(node, job.policy_index, partition, question)
+            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
+            return response
+
+        found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
+        for failure in found.failures:
+            _log.warning("job=%s: %s", job.key, failure.reason)
+        self._changed.extend(_digest_jobs(job.device, job.policy_index, [*found.changed]))
+        count = len(job.partitions) - len(found.changed)
+        return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
+
+    def _exchange_digests(self, job: SurveyJob) -> Counts:
+        matching = self._matching(job)
+        counts = Counter(attempted=len(matching), success=len(matching))
+        agreements = self._agreements.get((job.device, job.policy_index))
+        for partition, found in matching.items():
+            counts["hashmatch"] += len(found.others)
+            if agreements is not None:
+                agreements.note(partition, found.own, found.others)
+        for partition in job.partitions:
+            if partition not in matching:
+                counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+        return counts
+
+    def _matching(self, job: SurveyJob) -> Mapping[int, Alike]:
+        def ask(node: Node, partitions: Sequence[int]) -> Mapping[int, Summary]:
+            if self.absences.of(node) is not None:
+                return {}
+            response = self.calls.summaries(node, job.policy_index, partitions)
+            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
+            return {} if isinstance(response, NodeFailure) else response
+
+        ring = self.rings.current(job.policy_index)
+        if ring is None:
+            return {}
+        peers = {each: nodes for each in job.partitions if (nodes := self._peers(job.device, ring, each)) is not None}
+        own = self.threads.run(
+            job.device, summarise, self.engine, self.places, self.clock, job.device, job.policy_index, [*peers]
+        )
+        return survey(own, peers, ask)
+
+    def _replicate(self, job: PartitionJob) -> Counts:
+        counts: Counter[str] = Counter(attempted=1)
+        ring = self.rings.current(job.policy_index)
+        number = int(job.partition)
+        if ring is None or number >= ring.partition_count:
+            self._fail(counts, job, "the ring has no such partition, so it is skipped")
+            return counts
+        role = role_of(ring.members(number), lambda node: self.here.is_device(node, job.device))
+        try:
+            if role.is_handoff:
+                self._revert(job, role.peers, counts)
+            else:
+                self._sync_primaries(job, ring, role.peers, counts)
+        except (DomainError, OSError) as error:
+            self._fail(counts, job, str(error))
+        if not counts[FAILURES]:
+            counts["success"] += 1
+        return counts
+
+    def _sync_primaries(self, job: PartitionJob, ring: Ring, peers: tuple[Node, ...], counts: Counter[str]) -> None:
+        """Pushes a primary's data to the other primaries. If a primary's drive is unavailable, a handoff is used
+        instead."""
+        number, agreements = int(job.partition), self._agreements.get((job.device, job.policy_index))
+        before = self._change_token(job)
+        if job.overlooked:
+            self.threads.run(
+                job.device, self.engine.invalidate, job.device, job.policy_index, job.partition, job.overlooked
+            )
+        local = self._hashes(job, relist=True)
+        equal: list[tuple[Node, bytes]] = []
+        handoffs = (node for node in ring.handoffs(number) if not self.here.is_device(node, job.device))
+        # An empty partition has nothing to push.
+        waiting, left = deque(peers if local else ()), len(peers)
+        while waiting:
+            node = waiting.popleft()
+            remote = self._remote_hashes(node, job)
+            if isinstance(remote, NodeFailure):
+                self._fail(counts, job, remote.reason)
+                if remote.is_unmounted and left:
+                    left -= 1
+                    waiting.extend(filter(None, [next(handoffs, None)]))
+                continue
+            wanting = differing(local, remote.by_suffix)
+            if wanting:
+                # The local hashes may be the stale ones, because a file may have arrived since they were computed.
+                local = self._hashes(job, wanting)
+                wanting = differing(local, remote.by_suffix)
+            if local == remote.by_suffix:
+                equal.append((node, remote.stamp))
+            if not wanting:
+                counts["hashmatch"] += 1
+                continue
+            counts["suffix_sync"] += len(wanting)
+            self._note(counts, job, self.deliverer.bring(node, job.device, job.subject, wanting))
+        if (
+            agreements is not None
+            and len(equal) == len(peers if local else ())
+            and is_same(self._change_token(job), before)
+        ):
+            agreements.note(number, before, equal)
+
+    def _revert(self, job: PartitionJob, primaries: tuple[Node, ...], counts: Counter[str]) -> None:
+        """Pushes a handoff's data to the primaries, and removes the objects that they have confirmed."""
+        counts["handoffs"] += 1
+        lock = self.places.replicating(job.device, job.policy_index, job.partition, _LOCK_TIMEOUT_S)
+        with self.threads.holding(job.device, lock) as path:
+            # Hashing removes superseded and reclaimable files, so that they are not offered.
+            old = self.threads.run(job.device, self.engine.overlooked, job.device, job.policy_index, job.partition)
+            self._hashes(job, old.suffixes, relist=True)
+            names = self.threads.run(job.device, suffixes, path)
+            for batch in batches(((suffix, self._inventory(job, path, suffix)) for suffix in names), CONFIRMED_AT_ONCE):
+                self._revert_batch(job, path, primaries, batch, counts)
+            if not counts[FAILURES]:
+                counts["partitions_removed"] += self.threads.run(job.device, remove_partition, self.places.fs, path)
+
+    def _revert_batch(
+        self, job: PartitionJob, path: str, primaries: tuple[Node, ...], batch: list[Replica], counts: Counter[str]
+    ) -> None:
+        confirmed = []
+        for node in primaries:
+            absent = self.absences.of(node)
+            if absent is None:
+                delivery = self.deliverer.confirm(node, job.device, job.subject, batch)
+                self.absences.note(node, delivery.failure)
+            else:
+                delivery = Delivery(failure=absent)
+            self._note(counts, job, delivery)
+            confirmed.append(delivery.confirmed)
+        needed = confirmations_needed(len(primaries), self.rules.handoff_delete)
+        for suffix, replicas in removable(batch, confirmed, needed).items():
+            counts["remove"] += self.threads.run(job.device, self._remove, job.device, path, suffix, replicas)
+
+    def _remove(self, device: str, path: str, suffix: str, replicas: list[Replica]) -> int:
+        """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
+        the next pass."""
+        fs = self.places.fs
+        since_ns = unsafe_since(fs, DeviceLayout(self.places.devices.path(device)), boot_id())
+        return remove_confirmed(fs, path, suffix, replicas, since_ns)
+
+    def _remote_hashes(self, node: Node, job: PartitionJob) -> RemoteHashes | NodeFailure:
+        absent = self.absences.of(node)
+        if absent is not None:
+            return absent
+        found = self.calls.suffix_hashes(node, job.policy_index, job.partition)
+        self.absences.note(node, found if isinstance(found, NodeFailure) else None)
+        return found
+
+    def _hashes(self, job: PartitionJob, recalculate: tuple[str, ...] = (), *, relist: bool = False) -> dict[str, str]:
+        return self.threads.run(
+            job.device,
+            lambda: self.engine.hashes(job.device, job.policy_index, job.partition, recalculate, relist=relist),
+        )
+
+    def _change_token(self, job: PartitionJob) -> bytes:
+        now_s = self.clock.now().seconds
+        (stamp,) = self.threads.run(
+            job.device, self.places.stamps, job.device, job.policy_index, (int(job.partition),), now_s
+        )
+        return stamp
+
+    def _inventory(self, job: PartitionJob, path: str, suffix: str) -> list[Replica]:
+        return self.threads.run(job.device, inventory, path, suffix)
+
+    def _note(self, counts: Counter[str], job: PartitionJob, delivery: Delivery) -> None:
+        counts.update(delivery.counts)
+        if delivery.failure is not None:
+            self._fail(counts, job, delivery.failure.reason)
+
+    def _fail(self, counts: Counter[str], job: PartitionJob, reason: str) -> None:
+        counts[FAILURES] += 1
+        _log.warning("job=%s: %s", job.key, reason)
+
+    # Reporting
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        self.deliverer.forget_failures()
+        if self.memory is not None:
+            for (device, policy_index), agreements in self._agreements.items():
+                with suppress(OSError):
+                    # The file is in the recon cache, not on the drive.
+                    self.threads.run("", agreements.save, self._cache_path(self.memory, device, policy_index))
+        for policy in self.policies:
+            self.rings.current(policy.index)
+        if not any(self.here.has_any_of(ring) for ring in self.rings.seen.values()):
+            _log.error(
+                "no drive in the rings is at %s, so nothing is replicated; check bind_ip and bind_port", self.here
+            )
+        if not self._scope.is_everything:
+            return {}
+        ended_s, minutes = report.started_s + report.elapsed_s, report.elapsed_s / 60
+        counted = {name: count for name, count in report.counts.items() if name != FAILURES}
+        failures = report.counts.get(FAILURES, 0)
+        stats = {**_NOTHING_DONE, **counted, "failure": failures, "start": report.started_s}
+        return {
+            "replication_stats": stats,
+            "replication_time": minutes,
+            "replication_last": ended_s,
+            "object_replication_time": minutes,
+            "object_replication_last": ended_s,
+        }
+
+
+def _partition_job(device: str, policy_index: int, partition: int, overlooked: tuple[str, ...] = ()) -> PartitionJob:
+    return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
+
+
+def _digest_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SurveyJob | PartitionJob]:
+    for first in range(0, len(partitions), PARTITIONS_MAX):
+        some = tuple(partitions[first : first + PARTITIONS_MAX])
+        if len(some) == 1:
+            yield _partition_job(device, policy_index, some[0])
+        else:
+            yield SurveyJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
+
+
+def _place(device: str, policy_index: int) -> str:
+    return f"{device}/{policy_directory('objects', policy_index)}"
+
+
+def _is_growing(ring: Ring) -> bool:
+    """Returns whether the partition power is being increased. Objects are then linked into two partitions, and must not
+    be moved."""
+    return ring.next_part_power is not None

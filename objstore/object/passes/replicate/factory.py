@@ -1,0 +1,93 @@
+"""Construction of the object replicator, with its transports and clients, from its settings."""
+
+from __future__ import annotations
+
+import logging
+
+from objstore.config.settings import reads
+from objstore.consistency.sync_state import Votes
+from objstore.core.policy import policy_directory
+from objstore.daemon.context import Surroundings
+from objstore.http.client.api import ConnectionPool
+from objstore.object.passes.local_rings import Here, RingBook
+from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
+from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
+from objstore.object.passes.replicate.transfer import Deliverer
+from objstore.peers.exchange import Caller
+from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication.backfill import CatchingUp
+from objstore.replication.objects.rsync import RsyncPush
+from objstore.replication.objects.ssync_sender import InBandSender
+from objstore.replication.rsync_module import is_installed
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.green_fs import GreenFs
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.wire.identity import cluster_id
+
+_log = logging.getLogger("objstore.object-replicator")
+
+
+@reads(ObjectReplicatorSettings)
+def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectReplicator:
+    settings, cluster, devices = surroundings.settings, surroundings.cluster, surroundings.devices
+    fs = GreenFs()
+    engine = DiskEngine(devices, cluster.secrets, surroundings.clock, fs=fs, reclaim_age_s=settings.reclaim_age)
+    places = PartitionPlaces(devices, fs)
+    threads = DeviceThreads(settings.threads_per_disk, devices.root)
+    caller = Caller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
+    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout)))
+    here = Here(local_addresses(surroundings.address[0]), surroundings.address[1])
+    rings = RingBook(cluster.swift_dir, cluster.policies)
+    deliverer = Deliverer(
+        engine,
+        places,
+        cluster.secrets,
+        calls,
+        InBandSender(caller, settings.node_timeout, settings.http_timeout),
+        threads,
+        _rsync(settings, cluster_id(cluster.secrets)),
+        here.region(rings.seen.values()),
+        bandwidth_kb_s=settings.rsync_bwlimit,
+        clock=surroundings.clock,
+    )
+
+    def catching_up(policy_index: int) -> CatchingUp:
+        datadir = policy_directory("objects", policy_index)
+        votes = Votes(devices.root, settings.recon_directory, datadir, surroundings.clock, settings.reclaim_age)
+        return CatchingUp(
+            votes, fs, surroundings.clock, lambda node, *arguments: calls.catch_up(node, policy_index, *arguments)
+        )
+
+    return ObjectReplicator(
+        engine,
+        places,
+        cluster.policies,
+        rings,
+        here,
+        calls,
+        deliverer,
+        threads,
+        surroundings.clock,
+        ReplicationRules(settings.handoffs_first, settings.handoff_delete),
+        memory=settings.recon_directory,
+        catching_up={policy.index: catching_up(policy.index) for policy in cluster.policies},
+    )
+
+
+def _rsync(settings: ObjectReplicatorSettings, cluster: str) -> RsyncPush | None:
+    if settings.sync_method != "rsync":
+        return None
+    if not is_installed():
+        _log.warning("sync_method = rsync, but rsync is not installed; using ssync")
+        return None
+    return RsyncPush(
+        settings.rsync_module,
+        settings.rsync_timeout,
+        settings.rsync_io_timeout,
+        settings.rsync_bwlimit,
+        settings.rsync_compress,
+        cluster,
+    )

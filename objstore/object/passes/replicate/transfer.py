@@ -1,0 +1,188 @@
+"""Transfers a partition's objects to a peer, by rsync if that is available and the transfer is large, and by ssync
+otherwise.
+
+bring() serves replication between primaries. confirm() serves a handoff, which removes its replica once the peer has
+confirmed it, and so always requests the confirmation by ssync. If a peer serves no rsync module, ssync is used for the
+rest of the pass. If its rsync is busy, ssync is used for that transfer only.
+"""
+
+from __future__ import annotations
+
+import itertools
+import logging
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from objstore.core.hashing import HashSecrets
+from objstore.peers.failure import NodeFailure, name_of
+from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication.objects.drive_source import DeviceSource, Throttle
+from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
+from objstore.replication.objects.rsync import RsyncPush
+from objstore.replication.objects.ssync_sender import InBandSender, Outcome, Subject
+from objstore.replication.rsync_process import watching_peer
+from objstore.ring.model import Node
+from objstore.runtime import green
+from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.engine import Engine
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.replica import Replica, body_bytes, inventory
+
+_log = logging.getLogger("objstore.object-replicator")
+BETTER_IN_BAND = NodeFailure("rsync is unavailable")
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """The result of a transfer.
+
+    counts: The work done.
+    confirmed: The hashes that the peer has confirmed.
+    failure: The error, or None.
+    """
+
+    counts: Counter[str] = field(default_factory=Counter)
+    confirmed: frozenset[str] = frozenset()
+    failure: NodeFailure | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Small:
+    """The number of objects and their total size up to which a transfer always uses ssync."""
+
+    objects: int = SMALL_OBJECTS
+    bytes: int = SMALL_BYTES
+
+
+@dataclass
+class Deliverer:
+    """The transports of the object replicator.
+
+    rsync: None to use only ssync.
+    bandwidth_kb_s: The limit for the bodies of one ssync session, like rsync's limit for one transfer. 0 means none.
+    sleep: A green sleep function.
+    """
+
+    engine: Engine
+    places: PartitionPlaces
+    secrets: HashSecrets
+    calls: ReplicateCalls
+    in_band: InBandSender
+    threads: DeviceThreads
+    rsync: RsyncPush | None = None
+    region_of_here: int | None = None
+    small: Small = Small()
+    bandwidth_kb_s: int = 0
+    clock: Clock = field(default_factory=SystemClock)
+    sleep: Callable[[float], object] = green.sleep
+    _without_rsync: set[tuple[str, int]] = field(default_factory=set)
+
+    def bring(self, node: Node, device: str, subject: Subject, suffixes: Sequence[str]) -> Delivery:
+        """Pushes everything in these suffixes that the peer lacks. Raises DeviceUnavailable or OSError for the local
+        drive."""
+        counts: Counter[str] = Counter()
+        path = self.places.path(device, subject.policy_index, subject.partition)
+        found = ((suffix, self.threads.run(device, inventory, path, suffix)) for suffix in suffixes)
+        first = list(itertools.islice(batches(found, self.small.objects + 1), 1))
+        if self._uses_rsync(node) and not (first and self._is_small(device, path, first[0])):
+            pushed = self._push(node, device, subject, suffixes, counts)
+            if pushed is not BETTER_IN_BAND:
+                return Delivery(counts, failure=pushed)
+        for batch in itertools.chain(first, batches(found)):
+            outcome = self._run_ssync(node, device, subject, batch, counts)
+            if outcome.failure is not None:
+                return Delivery(counts, failure=outcome.failure)
+        return Delivery(counts)
+
+    def confirm(self, node: Node, device: str, subject: Subject, batch: Sequence[Replica]) -> Delivery:
+        """Pushes the objects that the peer lacks, and has it confirm the whole batch. Raises the same errors as
+        bring()."""
+        counts: Counter[str] = Counter()
+        uses_rsync = self._uses_rsync(node)
+        first = self._run_ssync(node, device, subject, batch, counts, is_confirming=True, sends=not uses_rsync)
+        lacking = [replica for replica in batch if replica.hash_hex not in first.in_sync]
+        if first.failure is not None or not lacking:
+            return _delivered(counts, first.in_sync, first.failure)
+        path = self.places.path(device, subject.policy_index, subject.partition)
+        if uses_rsync and not self._is_small(device, path, lacking):
+            wanting = sorted({replica.hash_hex[-3:] for replica in lacking})
+            pushed = self._push(node, device, subject, wanting, counts)
+            if pushed not in (None, BETTER_IN_BAND):
+                return Delivery(counts, first.in_sync, pushed)
+        # Sent objects are offered again, because only that response proves that they are readable and durable there.
+        second = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True)
+        confirmed = first.in_sync | second.in_sync
+        if second.sent and second.failure is None:
+            third = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True, sends=False)
+            return _delivered(counts, confirmed | third.in_sync, third.failure)
+        return _delivered(counts, confirmed, second.failure)
+
+    def forget_failures(self) -> None:
+        """Forgets which peers lack rsync, so that the next pass tries it again."""
+        self._without_rsync.clear()
+
+    def _is_small(self, device: str, path: str, replicas: Sequence[Replica]) -> bool:
+        if len(replicas) > self.small.objects:
+            return False
+        return self.threads.run(device, body_bytes, path, replicas) <= self.small.bytes
+
+    def _uses_rsync(self, node: Node) -> bool:
+        return self.rsync is not None and node.replication_address not in self._without_rsync
+
+    def _push(
+        self, node: Node, device: str, subject: Subject, suffixes: Sequence[str], counts: Counter[str]
+    ) -> NodeFailure | None:
+        """Pushes by rsync. Returns None on success, USE_SSYNC if the peer's rsync is absent or busy, and the failure
+        otherwise."""
+        assert self.rsync is not None, "only called where rsync is used"
+        path = self.places.path(device, subject.policy_index, subject.partition)
+        is_far = self.region_of_here is not None and node.region != self.region_of_here
+        try:
+            command = self.rsync.command(node, subject.policy_index, subject.partition, suffixes, is_far=is_far)
+        except ValueError as error:
+            return NodeFailure(f"{name_of(node)}: {error}")
+
+        def is_drive_unavailable() -> bool:
+            # This request is a small write, so it also makes the server notice a drive on which only writes hang.
+            failure = self.calls.rehash(node, subject.policy_index, subject.partition, suffixes[:1])
+            return failure is not None and failure.is_unmounted
+
+        pushed = watching_peer(partial(self.threads.run, device, self.rsync.run, command, path), is_drive_unavailable)
+        counts["rsync"] += 1
+        counts["files"] += pushed.file_count
+        if pushed.has_no_daemon:
+            self._without_rsync.add(node.replication_address)
+            _log.warning("node=%s: no rsync daemon, using ssync: %s", name_of(node), pushed.failure)
+            return BETTER_IN_BAND
+        if pushed.is_busy:
+            _log.info("node=%s: rsync is busy, using ssync for this transfer: %s", name_of(node), pushed.failure)
+            return BETTER_IN_BAND
+        # Rehash even after a failure, because some files may have arrived without the peer's knowledge.
+        failure = self.calls.rehash(node, subject.policy_index, subject.partition, suffixes)
+        return NodeFailure(f"{name_of(node)}: {pushed.failure}") if pushed.failure else failure
+
+    def _run_ssync(
+        self,
+        node: Node,
+        device: str,
+        subject: Subject,
+        batch: Sequence[Replica],
+        counts: Counter[str],
+        *,
+        is_confirming: bool = False,
+        sends: bool = True,
+    ) -> Outcome:
+        throttle = Throttle(self.bandwidth_kb_s, self.clock, self.sleep) if self.bandwidth_kb_s else None
+        source = DeviceSource(self.engine, self.places, self.secrets, self.threads, device, subject, throttle)
+        outcome = self.in_band.synchronise(node, subject, batch, source, is_confirming=is_confirming, sends=sends)
+        counts["ssync"] += 1
+        counts["objects"] += outcome.sent
+        counts["bytes"] += outcome.sent_bytes
+        return outcome
+
+
+def _delivered(counts: Counter[str], confirmed: Collection[str], failure: NodeFailure | None) -> Delivery:
+    return Delivery(counts, frozenset(confirmed), failure)

@@ -1,0 +1,213 @@
+"""The typed REPLICATE calls from a replicator to another node's account or container server.
+
+A call returns the peer's validated response, or a NodeFailure with the reason; a peer's failure raises no exception. A
+response that no replica of the database could give is also a NodeFailure, and none of it is used. Examples are the
+names of another container, invalid metadata or numbers, and an oversized body. See
+wire/replication/replicate_database.py.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from objstore.core.change_tokens import UNSETTLED
+from objstore.core.errors import BadRequest
+from objstore.core.names import quoted
+from objstore.db import metadata as meta
+from objstore.http.client.api import ConnectionPool
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Headers, NodeClient, Reply, Timeouts
+from objstore.peers.recent_timeouts import RecentTimeouts
+from objstore.ring.model import Node
+from objstore.runtime.net.listen import shown
+from objstore.wire.replication import change_tokens
+from objstore.wire.replication import replicate_database as wire
+from objstore.wire.shard_range import ShardRange, shard_range_of
+
+REPLY_BYTES_MAX = 16 * 1024 * 1024
+"""The largest response to `sync`. A container's metadata is far smaller."""
+RANGES_BYTES_MAX = 64 * 1024 * 1024
+"""The largest response to `get_shard_ranges`, enough for about 100,000 ranges."""
+CATCH_UP_S = 30.0
+"""The timeout of a backfill request. The peer pushes databases for some seconds, and then finishes the last one."""
+FILE_TIMEOUT_S = 300.0
+"""The timeout for a peer that checks and merges a whole file."""
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """The location of a database replica: its drive, its partition and its hash."""
+
+    node: Node
+    partition: int
+    hash: str
+
+    @property
+    def path(self) -> str:
+        return f"/{self.partition}/{self.hash}"
+
+    def __str__(self) -> str:
+        return f"{shown(self.node.replication_address)}/{self.node.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class Missing:
+    """The peer has no such database."""
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """The peer has executed the call."""
+
+
+@dataclass(frozen=True, slots=True)
+class Replica:
+    """The response to `sync`.
+
+    point: The last local ROWID that the peer has merged.
+    shard_max_row: -1 if there are no shard ranges.
+    stamp: The change token of the peer's partition from before the call; UNSTABLE if it provides none.
+    is_ours: Whether the peer is an objstore server.
+    """
+
+    state: wire.State
+    point: int
+    shard_max_row: int
+    stamp: bytes = UNSETTLED
+    is_ours: bool = False
+
+
+class DatabasePeers:
+    """Calls peers over a connection pool. A server that has timed out is skipped for a while."""
+
+    def __init__(
+        self,
+        pool: ConnectionPool,
+        *,
+        conn_timeout_s: float,
+        node_timeout_s: float,
+        monotonic: Callable[[], float] = time.monotonic,
+    ) -> None:
+        timeouts = Timeouts(conn_timeout_s, node_timeout_s)
+        headers = [("Accept-Encoding", "identity")]
+        self._client = NodeClient(
+            "db-replicator", timeouts, headers=headers, unresponsive=RecentTimeouts(monotonic), pool=pool
+        )
+
+    def sync(
+        self, place: Place, arguments: Sequence[Any], names: tuple[str, str | None]
+    ) -> Replica | Missing | NodeFailure:
+        """Sends the local state and returns the peer's, which must belong to `names` (account, container)."""
+        response = self._call(place, ["sync", *arguments], REPLY_BYTES_MAX, more=(change_tokens.WANTED,))
+        if isinstance(response, Reply):
+            try:
+                is_ours = change_tokens.STAMP in response.headers
+                found = _replica(response.body, names)
+                return replace(found, stamp=change_tokens.stamp_in(response.headers), is_ours=is_ours)
+            except (BadRequest, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
+                return NodeFailure(f"the response to sync is not from a replica of this database: {error!r}")
+        return response
+
+    def stamps(self, node: Node, partition: int, question: bytes) -> Reply | NodeFailure:
+        """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
+        return self._client.ask(
+            node, "REPLICATE", f"/{partition}", [("Content-Type", change_tokens.CONTENT_TYPE)], question
+        )
+
+    def catch_up(self, node: Node, partition: int, headers: Headers, body: bytes) -> Reply | NodeFailure:
+        """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
+        return self._client.ask(node, "REPLICATE", f"/{partition}", headers, body, answer_s=CATCH_UP_S)
+
+    def merge_items(self, place: Place, rows: Sequence[dict[str, Any]], sender_id: str) -> Done | Missing | NodeFailure:
+        return self._execute(place, ["merge_items", rows, sender_id])
+
+    def merge_syncs(self, place: Place, points: Sequence[dict[str, Any]]) -> Done | Missing | NodeFailure:
+        return self._execute(place, ["merge_syncs", points])
+
+    def merge_shard_ranges(
+        self, place: Place, ranges: Sequence[ShardRange], sender_id: str
+    ) -> Done | Missing | NodeFailure:
+        return self._execute(place, ["merge_shard_ranges", [item._asdict() for item in ranges], sender_id])
+
+    def shard_ranges(self, place: Place) -> list[ShardRange] | Missing | NodeFailure:
+        response = self._call(place, ["get_shard_ranges"], RANGES_BYTES_MAX)
+        if not isinstance(response, Reply):
+            return response
+        try:
+            items = json.loads(response.body)
+            if not isinstance(items, list):
+                raise BadRequest("not a list")
+            return [shard_range_of(item) for item in items]
+        except (ValueError, BadRequest, RecursionError) as error:
+            return NodeFailure(f"the peer's shard ranges are invalid: {error}")
+
+    def complete_rsync(self, place: Place, temporary: str, final_name: str) -> Done | Missing | NodeFailure:
+        """Makes the file in the peer's tmp/ its database. DatabaseMissing means that it has one, or lacks the file."""
+        return self._execute(place, ["complete_rsync", temporary, final_name], FILE_TIMEOUT_S)
+
+    def rsync_then_merge(self, place: Place, temporary: str, final_name: str) -> Done | Missing | NodeFailure:
+        """Makes the peer merge its rows into the file in its tmp/, which then replaces its database."""
+        return self._execute(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
+
+    def upload(self, place: Place, temporary: str, offset: int, data: bytes) -> Done | Missing | NodeFailure:
+        """Sends a piece of a file to the peer's tmp/, in order from offset 0. Only objstore's servers support this."""
+        response = self._send(place, "REPLICATE", place.path, wire.Piece(temporary, offset).headers(), data)
+        return Done() if isinstance(response, Reply) else response
+
+    def put(self, place: Place, path: str, headers: Sequence[tuple[str, str]]) -> Done | Missing | NodeFailure:
+        """Sends an ordinary PUT, which every server supports. `path` is /account[/container], as text."""
+        response = self._send(place, "PUT", quoted(f"/{place.partition}{path}"), headers)
+        return Done() if isinstance(response, Reply) else response
+
+    def _execute(self, place: Place, call: list[Any], timeout_s: float | None = None) -> Done | Missing | NodeFailure:
+        response = self._call(place, call, REPLY_BYTES_MAX, timeout_s)
+        return Done() if isinstance(response, Reply) else response
+
+    def _call(
+        self,
+        place: Place,
+        call: list[Any],
+        reply_bytes_max: int,
+        timeout_s: float | None = None,
+        more: Sequence[tuple[str, str]] = (),
+    ) -> Reply | Missing | NodeFailure:
+        body = wire.encode(*call)
+        headers = [("Content-Type", "application/json"), *more]
+        return self._send(place, "REPLICATE", place.path, headers, body, timeout_s, reply_bytes_max)
+
+    def _send(
+        self,
+        place: Place,
+        method: str,
+        path: str,
+        headers: Sequence[tuple[str, str]],
+        body: bytes = b"",
+        timeout_s: float | None = None,
+        reply_bytes_max: int = REPLY_BYTES_MAX,
+    ) -> Reply | Missing | NodeFailure:
+        """Sends a request. Returns a Reply only for a 2xx status."""
+        response = self._client.ask(
+            place.node, method, path, headers, body, answer_s=timeout_s, answer_bytes_max=reply_bytes_max
+        )
+        if isinstance(response, NodeFailure):
+            return response
+        if response.is_success:
+            return response
+        if response.status == HTTPStatus.NOT_FOUND:
+            return Missing()
+        return NodeFailure.of_status(place.node, response.status, method)
+
+
+def _replica(body: bytes, names: tuple[str, str | None]) -> Replica:
+    """Parses the response to `sync`. Raises BadRequest, ValueError, TypeError, KeyError or AttributeError."""
+    reply = json.loads(body)
+    if (reply["account"], reply.get("container")) != names:
+        raise ValueError(f"it names {reply['account']!r} {reply.get('container')!r} instead of {names!r}")
+    fields = {name: reply[name] for name in (wire.STATE if names[1] is not None else wire.STATE[: wire.OF_ALL])}
+    state = wire.state_of(fields, meta.parse(reply["metadata"]))
+    return Replica(state, wire.row_id(reply["point"]), wire.row_id(reply.get("shard_max_row", -1)))

@@ -1,0 +1,219 @@
+"""Reads objects from this node's own drives, without a request to their object server.
+
+A proxy and an object server on one node see the same files. If the kernel has an object in memory
+(runtime/disk/cached_fs.py), the proxy builds the response that the object server would give. No request is written,
+parsed or routed, and no other process is woken.
+
+All other reads go to the server: large bodies, conditions and ranges, objects that expire or do not exist, copies that
+look damaged or are stale, and anything that would wait for the drive (drive.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from operator import itemgetter
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import unquote
+
+from objstore.config.errors import ConfigError
+from objstore.config.inifile import DEFAULT, read_ini
+from objstore.config.server import ROLE_PORTS, ServerSettings
+from objstore.consistency.sync_state import Votes
+from objstore.core.errors import DomainError
+from objstore.core.hashing import HashSecrets
+from objstore.core.names import backend_path
+from objstore.core.policy import policy_directory
+from objstore.http.protocol.head import ResponseHead
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import HTML
+from objstore.peers.exchange import BackendRequest, Found
+from objstore.peers.local.drive import LocalDrive
+from objstore.peers.local.response_cache import RecentAnswers, Stamp
+from objstore.ring.identity.drive_guard import DriveGuard
+from objstore.ring.identity.places import LivePlaces
+from objstore.ring.model import Node
+from objstore.runtime.checksum import crc32c
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.cached_fs import CachedFs
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.drive_guards import guarding
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.runtime.net.listen import Address
+from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
+from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.reader import DamagedObject, OtherName, open_object
+from objstore.storage.files.resolve import resolve
+from objstore.wire.consistency.times import TIMES
+from objstore.wire.identity import cluster_id
+from objstore.wire.object_read import CHANGED, WRITTEN, date
+from objstore.wire.request import POLICY_INDEX
+
+BODY_BYTES_AT_MOST = 1 << 16
+_SERVER = "object-server"
+_READS = frozenset({"GET", "HEAD", TIMES})
+_CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range"})
+_DELETE_AT = "x-delete-at"
+_timestamps_of = itemgetter(WRITTEN, CHANGED)
+
+
+class Drives(NamedTuple):
+    """The drives of an object server. `memory` is its recon_cache_path."""
+
+    devices: Devices
+    memory: str
+
+
+class LocalObjects:
+    def __init__(self, drives: Mapping[Address, Drives], secrets: HashSecrets) -> None:
+        """Takes the drives of this node's object servers, keyed by each server's address in the rings."""
+        self._drives = drives
+        self._local: dict[tuple[Address, str, int], LocalDrive] = {}
+        self._secrets = secrets
+        self._fs = CachedFs()
+        self._recent = RecentAnswers()
+        self._path = self._partition = self._name = self._hash = ""
+        self._declined: BackendRequest | None = None
+
+    @classmethod
+    def beside(cls, swift_dir: Path, secrets: HashSecrets) -> LocalObjects | None:
+        """Returns a reader for the object servers configured in a directory or in its node subdirectories.
+
+        Returns None if there are none, or if the kernel cannot report what it has in memory.
+        """
+        drives = {}
+        for file in (*swift_dir.glob(f"{_SERVER}.conf"), *swift_dir.glob(f"*/{_SERVER}.conf")):
+            try:
+                settings, _ = ServerSettings.from_pairs(read_ini(file).pairs(DEFAULT))
+            except ConfigError:
+                continue  # That server reports the error itself.
+            places = LivePlaces(swift_dir, "object", (settings.bind_ip, settings.bind_port or ROLE_PORTS[_SERVER]))
+            with guarding(settings.devices, DriveGuard(settings.devices, cluster_id(secrets), places)):
+                here = Drives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
+            for ip in local_addresses(settings.bind_ip):
+                drives[ip, settings.bind_port or ROLE_PORTS[_SERVER]] = here
+        return cls(drives, secrets) if drives and CachedFs.is_possible() else None
+
+    def has(self, node: Node) -> bool:
+        return node.address in self._drives
+
+    def answer(self, node: Node, request: BackendRequest) -> Found | None:
+        """Returns the response that the replica's server would give, or None if the server must be queried."""
+        if request is self._declined or node.address not in self._drives:
+            return None
+        policy_index = _policy_of_plain(request)
+        return None if policy_index is None else self._respond(node, request.method, policy_index, request.path)
+
+    def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
+        """Returns one replica's response, if `count` of these replicas are local and have the same version."""
+        here = [node for node in nodes if node.address in self._drives]
+        if len(here) < count or (policy_index := _policy_of_plain(request)) is None:
+            return None
+        found = self._respond(here[0], request.method, policy_index, request.path)
+        if found is None:
+            self._declined = request  # Usually the object is too large, so opening another copy would be wasted too.
+            return None
+        timestamps = _timestamps_of(found.head.headers)
+        for node in here[1:count]:
+            other = self._respond(node, TIMES, policy_index, request.path)
+            if other is None or _timestamps_of(other.head.headers) != timestamps:
+                return None
+        return here[0], found
+
+    def _respond(self, node: Node, method: str, policy_index: int, path: str) -> Found | None:
+        try:
+            address = self._address(node.name, policy_index, path)
+            drive = self._drive(node, policy_index)
+            directory = DeviceLayout(drive.path).object(address)
+            # Check this first, so that a backfill in between cannot validate data that was read earlier.
+            if drive.is_known_to_vote(address.partition):
+                found = self._recent.find(directory, method, drive.stamp(directory))
+                if found is not None:
+                    return found
+            read = drive.read(address.partition, partial(self._read_with_token, drive, directory, address, method))
+        except (OSError, DomainError, DamagedObject, OtherName):
+            return None
+        found, token = read or (None, None)
+        if found is not None and token is not None:
+            self._recent.keep(directory, method, token, found)
+        return found
+
+    def _read_with_token(
+        self, drive: LocalDrive, directory: str, address: ObjectAddress, method: str
+    ) -> tuple[Found | None, Stamp | None]:
+        """Runs in the drive's thread. Returns the response, and the change token under which it may be cached."""
+        token = drive.stamp(directory)
+        is_settled = self._recent.is_settled(token)
+        return self._read(directory, address, method), token if is_settled else None
+
+    def _read(self, directory: str, address: ObjectAddress, method: str) -> Found | None:
+        if method == TIMES:
+            return self._times(directory)
+        stored = open_object(self._fs, directory, address)
+        if isinstance(stored, Absent):
+            return None
+        with stored:
+            return _found(stored, method == "GET")
+
+    def _drive(self, node: Node, policy_index: int) -> LocalDrive:
+        key = node.address, node.name, policy_index
+        drive = self._local.get(key)
+        if drive is None:
+            here = self._drives[node.address]
+            sync_state = Votes(here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock())
+            drive = self._local[key] = LocalDrive(here.devices, node.name, sync_state, self._recent.is_settled)
+        return drive
+
+    def _address(self, device: str, policy_index: int, path: str) -> ObjectAddress:
+        """Returns an object's address, caching the last one. Raises BadRequest if the path is not an object's."""
+        if path != self._path:
+            names = backend_path(f"/-{unquote(path, 'latin-1')}", 5, 5)
+            self._partition, self._name = names.partition, names.name
+            self._hash = self._secrets.hash_path(*names.of_object)
+            self._path = path
+        return ObjectAddress(device, self._partition, policy_index, self._name, self._hash)
+
+    def _times(self, directory: str) -> Found | None:
+        live = resolve(self._fs.names(directory))
+        if live.timestamp is None or live.data is None:
+            return None
+        headers = {CHANGED: live.timestamp.internal, WRITTEN: live.data.timestamp.internal}
+        return Found(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
+
+
+def _policy_of_plain(request: BackendRequest) -> int | None:
+    """Returns the request's policy index, or None if it is not a plain read."""
+    policy_index = 0
+    for name, value in request.headers:
+        known = name.lower()
+        if known in _CONDITIONS:
+            return None
+        if known == POLICY_INDEX:
+            policy_index = int(value)
+    return policy_index if request.method in _READS else None
+
+
+def object_headers(stored: StoredObject) -> dict[str, str]:
+    """Returns the headers of a GET or HEAD response for an object, without Content-Length."""
+    headers = dict(stored.headers)
+    headers.pop(CRC_HEADER, None)
+    headers.pop(CONTENT_LENGTH, None)
+    headers.setdefault(CONTENT_TYPE, HTML)
+    headers[ETAG] = f'"{stored.etag}"'
+    date(headers, stored.timestamp, stored.data_timestamp)
+    return headers
+
+
+def _found(stored: StoredObject, with_body: bool) -> Found | None:
+    if _DELETE_AT in stored.headers or (with_body and stored.size > BODY_BYTES_AT_MOST):
+        return None
+    body = b""
+    if with_body:
+        cached, expected = stored.body.pread_cached(stored.size, 0), stored.crc32c
+        if cached is None or expected is None or crc32c(cached) != expected:
+            return None
+        body = cached
+    headers = object_headers(stored)
+    headers[CONTENT_LENGTH] = str(stored.size)
+    return Found(ResponseHead(HTTPStatus.OK, "", headers, len(body), False, True), body)

@@ -1,0 +1,86 @@
+"""The typed REPLICATE calls to object servers (wire/replication/). Responses are bounded and strictly validated."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Headers, NodeClient, Reply
+from objstore.ring.model import Node
+from objstore.wire.replication import change_tokens, replicate_objects, summaries
+from objstore.wire.replication.summaries import Summary
+from objstore.wire.request import of_policy
+
+STAMPS_TIMEOUT_S = 10.0
+"""This is short, because change tokens need no hashing."""
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteHashes:
+    """A peer's suffix hashes.
+
+    by_suffix: The hashes; empty if the peer has nothing of the partition.
+    stamp: The change token of its partition from before the request; UNSTABLE if it provides none.
+    """
+
+    by_suffix: dict[str, str]
+    stamp: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicateCalls:
+    """The calls. `client` needs long timeouts, because a peer may have to hash a partition first."""
+
+    client: NodeClient
+
+    def suffix_hashes(self, node: Node, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
+        """Returns the peer's suffix hashes of a partition."""
+        response = self._request(node, policy_index, replicate_objects.path(partition), change_tokens.WANTED)
+        if isinstance(response, NodeFailure):
+            return response
+        try:
+            return RemoteHashes(replicate_objects.decode(response.body), change_tokens.stamp_in(response.headers))
+        except ValueError as error:
+            return NodeFailure.of_lie(node, str(error))
+
+    def stamps(self, node: Node, policy_index: int, partition: int, question: bytes) -> Reply | NodeFailure:
+        """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
+        headers = [of_policy(policy_index), ("Content-Type", change_tokens.CONTENT_TYPE)]
+        return self.client.ask(node, "REPLICATE", f"/{partition}", headers, question, answer_s=STAMPS_TIMEOUT_S)
+
+    def summaries(self, node: Node, policy_index: int, partitions: Sequence[int]) -> dict[int, Summary] | NodeFailure:
+        """Returns the summaries that the peer provides, which are none if it does not support the request."""
+        headers = [of_policy(policy_index), ("Content-Type", summaries.CONTENT_TYPE)]
+        response = self.client.ask(
+            node, "REPLICATE", f"/{partitions[0]}", headers, summaries.question(partitions),
+            answer_bytes_max=replicate_objects.ANSWER_BYTES,
+        )  # fmt: skip
+        if isinstance(response, NodeFailure):
+            return response
+        return summaries.parse_answer(partitions, response.headers, response.body)
+
+    def catch_up(
+        self, node: Node, policy_index: int, partition: int, headers: Headers, body: bytes
+    ) -> Reply | NodeFailure:
+        """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
+        return self.client.ask(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
+
+    def rehash(self, node: Node, policy_index: int, partition: str, suffixes: Sequence[str]) -> NodeFailure | None:
+        """Makes the peer rehash these suffixes, after files have been copied there without its knowledge."""
+        for start in range(0, len(suffixes), replicate_objects.SUFFIXES_PER_REQUEST):
+            some = suffixes[start : start + replicate_objects.SUFFIXES_PER_REQUEST]
+            response = self._request(node, policy_index, replicate_objects.path(partition, some))
+            if isinstance(response, NodeFailure):
+                return response
+        return None
+
+    def _request(self, node: Node, policy_index: int, path: str, *more: tuple[str, str]) -> Reply | NodeFailure:
+        headers = [of_policy(policy_index), *more]
+        response = self.client.ask(node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.ANSWER_BYTES)
+        if isinstance(response, NodeFailure):
+            return response
+        if response.status != HTTPStatus.OK:
+            return NodeFailure.of_status(node, response.status, "REPLICATE")
+        return response

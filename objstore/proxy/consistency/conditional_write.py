@@ -1,0 +1,182 @@
+"""Conditional writes: a write is stored only if its condition holds, even with concurrent writers.
+
+    read      The proxy reads the object from a majority of its primaries and evaluates the client's condition.
+    promise   A majority promises to accept no write before this one (promises.py). If the object has changed
+              since the read, or another write holds the promise, the proxy starts again.
+    write     Each primary stores the write only while its promise holds.
+
+Of several writers that expect the same state, one succeeds and the others see its result, because two majorities share
+a server and that server has promised to only one of them. A proxy that fails before it writes delays the others until
+its promises expire. The next conditional write resolves a write that is in doubt. A PUT or DELETE takes a later
+timestamp, which supersedes it. Before a POST, and before a 412, it is committed or aborted (in_doubt_writes.py).
+
+If a server does not support promises (Swift, and earlier releases), the write directly follows the read. It then
+carries the client's `If-None-Match: *`, which each server evaluates against its own copy.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from itertools import chain, repeat
+from typing import NamedTuple
+
+from objstore.core.http.conditional import OF_WRITES
+from objstore.core.http.headers import title
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import CONDITION
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.in_doubt_writes import Settlement
+from objstore.proxy.consistency.promises import Outcome, Promises
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Place, Services
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import after
+from objstore.proxy.write.update_targets import Headers
+from objstore.runtime import green
+from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.times import NOTHING, Times
+
+PATIENCE_S = 20.0
+"""How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
+TURNS = 5
+"""How often a write is attempted if it arrives too late for its promises each time."""
+_PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
+TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
+
+
+def is_conditional(request: Request) -> bool:
+    return CONDITION in request.environ or any(request.header(name) is not None for name in OF_WRITES)
+
+
+def may_be_stored(write: Write) -> bool:
+    """Returns whether a primary has, or may have, a promised write that arrived too late on most of them."""
+    is_open = any(node.index is not None for node in write.replicas.unanswered | write.replicas.erred)
+    return is_open or any(is_success(reply.status) for reply in write.replies)
+
+
+class Turn(NamedTuple):
+    """The timestamp and order of one attempt to write. With may_only_create, each server checks that the name is
+    free."""
+
+    stamp: Timestamp
+    order: Order = Order.BY_DATE
+    may_only_create: bool = False
+
+    @property
+    def headers(self) -> Headers:
+        """The headers that the attempt adds to the write."""
+        return [("If-None-Match", "*")] if self.may_only_create else self.order.headers
+
+    @property
+    def is_promised(self) -> bool:
+        return self.order is Order.PROMISED
+
+
+class Comparison:
+    """The conditional write of one request."""
+
+    def __init__(
+        self, services: Services, place: Place, request: Request, headers: Headers, *, use_replication: bool
+    ) -> None:
+        """Takes the headers of the write without its conditions."""
+        self._services = services
+        self._place = place
+        self._request = request
+        conditions = [(title(name), value) for name in OF_WRITES if (value := request.header(name)) is not None]
+        self._read_headers = [*headers, *conditions]
+        self._use_replication = use_replication
+        self._promises = Promises(services, place, headers, use_replication=use_replication)
+        self._resolver = Settlement(services, place, headers, use_replication=use_replication)
+        self._seen = NOTHING
+        self._read_count = 0
+        self._has_read = False
+
+    def look(self) -> Response | None:
+        """Evaluates the condition. Returns the error response if it fails or cannot be evaluated, and None
+        otherwise."""
+        refusal = self._evaluate()
+        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return refusal
+        resolved = self._resolver.run()
+        if resolved is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return refusal if self._seen.covers(resolved) else self._evaluate()
+
+    def _evaluate(self) -> Response | None:
+        self._read_count += 1
+        read = self._services.read_object(
+            self._place,
+            BackendRequest("HEAD", self._place.path, self._read_headers),
+            is_agreed=True,
+            # If promises are refused although nothing has changed, a minority has a newer version.
+            is_thorough=self._read_count > 2,
+            use_replication=self._use_replication,
+        )
+        if read.winner is not None:
+            assert read.winner.head is not None
+            status, headers = read.winner.head.status, read.winner.head.headers
+            read.winner.discard()
+            self._seen = Times.of(True, headers)
+            if not is_success(status):
+                return failure(HTTPStatus.PRECONDITION_FAILED)
+        elif read.status == HTTPStatus.NOT_FOUND:
+            self._seen = Times.of(False, read.heads.get(read.status, {}))
+            if self._request.header("if-match") is not None:
+                return failure(HTTPStatus.PRECONDITION_FAILED)
+        else:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        check: BeforeCommit | None = self._request.environ.get(CONDITION)
+        refusal = None if check is None else check()
+        self._has_read = refusal is None
+        return refusal
+
+    def admit(self, fixed: Timestamp | None) -> Turn | Response:
+        """Obtains the promises and returns the attempt, or an error response. fixed is a timestamp already chosen."""
+        give_up_s = green.monotonic() + PATIENCE_S
+        for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
+            # The last read can be reused, because servers promise nothing if the object has changed since. After a long
+            # upload, however, the object may have expired.
+            refusal = None if self._has_read and fixed is None else self.look()
+            if refusal is not None:
+                return refusal
+            self._has_read = False
+            if fixed is not None and fixed <= self._seen.touched:
+                return failure(HTTPStatus.CONFLICT)
+            stamp = fixed or after(max(self._seen.touched, self._promises.unsettled), self._services.clock.now())
+            outcome = self._promises.ask(stamp, self._seen)
+            if outcome is Outcome.GIVEN:
+                if self._rules_out_others(stamp):
+                    return Turn(stamp, Order.PROMISED)
+                self._promises.withdraw(stamp, self._promises.given)
+                gets_new_timestamp = fixed is None and self._request.method != "POST"
+                if not gets_new_timestamp and self._resolver.run() is None:
+                    break
+            if outcome is Outcome.UNKNOWN:
+                return Turn(stamp, may_only_create=self._request.header("if-none-match") == "*")
+            if outcome is Outcome.NO_QUORUM or green.monotonic() > give_up_s:
+                break
+            green.sleep(random.uniform(0, pause_s))
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _rules_out_others(self, stamp: Timestamp) -> bool:
+        """Returns whether no in-doubt write can become visible after this one. A body would do so under a POST."""
+        unsettled = self._promises.unsettled
+        return not unsettled.is_set() or (stamp > unsettled and self._request.method != "POST")
+
+    def carry_out(self, fixed: Timestamp | None, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
+        """Calls write() under promises. Returns the timestamp and the result, or an error response."""
+        for _ in range(TURNS):
+            attempt = self.admit(fixed)
+            if isinstance(attempt, Response):
+                return attempt
+            written = write(attempt)
+            if not attempt.is_promised or written.status not in TOO_LATE:
+                return attempt.stamp, written
+            if may_be_stored(written):
+                break  # The write is in doubt, and another read could fail the condition because of this very write.
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)

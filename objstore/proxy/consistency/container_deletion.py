@@ -1,0 +1,190 @@
+"""Deletes a container only while it is empty. Clients see the container unchanged until it is gone.
+
+    close     The proxy marks the container as closed in its metadata. Object PUTs now wait for the outcome.
+    check     When all leases have expired, the proxy counts the objects. If there are any, it reopens the container.
+    delete    The decision is now final. A PUT that began before the container was closed checks the container
+              again after storing its object, finds it deleted, and is rolled back.
+
+No PUT into a deleted container is therefore acknowledged, and no object is lost with its container. The proxy that
+closes a container finishes within CLOSED_S. A request that has waited longer assumes that this proxy has failed, and
+reopens the container.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from objstore.core.info import ContainerInfo
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response
+from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.consistency.database_timestamps import Date
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.shards.deletion import deletion_refusal
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import ATTEMPTS
+from objstore.proxy.write.update_targets import Headers
+from objstore.runtime import green
+from objstore.wire.container_change import CLOSED, OF_METADATA, OPEN
+from objstore.wire.container_info import settings
+
+CLOSED_S = 5.0
+"""The longest time between closing a container and the request that deletes it."""
+PATIENCE_S = 8.0
+"""How long other requests wait for the outcome."""
+_POLL_INTERVAL_S = 0.05
+_PAUSES_S = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 1.6, 1.6)
+"""The pause before each attempt, while late PUTs are rolled back. Their proxy may be waiting for a slow server."""
+
+
+class ContainerDeletions:
+    """The container deletion protocol. There is one instance per worker."""
+
+    def __init__(self, infos: Infos, writes: ContainerWrites) -> None:
+        self._infos = infos
+        self._writes = writes
+
+    def delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        """Deletes the container and updates the account's listing.
+
+        The listing is updated even if the container is already gone, because the request that deleted it may have
+        failed with 503.
+        """
+        response = self._delete(request, account, container, headers)
+        is_gone = response.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_FOUND)
+        if is_gone and not self._writes.bring_row(request, account, container):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return response
+
+    def _delete(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        refused = _refusal(self._inspect(request, account, container))
+        if refused is not None:
+            return refused
+        closed = self._close(request, account, container)
+        if isinstance(closed, Response):
+            self._open(request, account, container)
+            return closed
+        before, date = closed
+        is_begun = is_done = False
+        for pause_s in _PAUSES_S:
+            green.sleep(pause_s)
+            write = self._writes.send(request, "DELETE", account, container, headers, date)
+            is_done = is_done or is_success(write.status)
+            is_begun = is_begun or any(is_success(reply.status) for reply in write.replies)
+            if not is_begun:
+                self._open(request, account, container)
+                return write_answer(write)
+            after = self._infos.container_with_rows(request.environ, account, container)
+            if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
+                # The replicas that were read rejected the DELETE, and have not heard from the one that applied it.
+                break
+            if not (after.exists and after.was_deleted):
+                # A repeated DELETE gets 404 if an earlier attempt succeeded.
+                return _outcome(HTTPStatus.NO_CONTENT if is_done else write.status, after)
+        # The objects are not being rolled back, so they stay and the container is restored. Later changes are kept.
+        undoing = date._replace(stamp=Timestamp(date.stamp.ticks + 1)) if date.is_final else None
+        undone = self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
+        is_back = is_success(undone.status) and self._writes.bring_row(request, account, container)
+        return failure(HTTPStatus.CONFLICT if is_back else HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def settled(self, request: Request, account: str, container: str) -> ContainerInfo:
+        """Returns the container's info for an object PUT, waiting while the container is closed."""
+        info = self._infos.container(request.environ, account, container)
+        if not info.is_closed:
+            return info
+        until_s = green.monotonic() + PATIENCE_S
+        while info.is_closed and green.monotonic() < until_s:
+            green.sleep(_POLL_INTERVAL_S)
+            info = self._infos.container(request.environ, account, container, fresh=True)
+        if info.is_closed:
+            self._open(request, account, container)
+            info = self._infos.container(request.environ, account, container, fresh=True)
+        return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE) if info.is_closed else info
+
+    def doubt(self, request: Request, account: str, container: str) -> int | None:
+        """Checks the container after an object PUT, and returns None if the PUT stands.
+
+        Returns 404 if the container was deleted during the PUT, and 503 if that is unknown. The lease is usually still
+        valid, so that no request is needed.
+        """
+        if not self._infos.is_strong:
+            return None
+        until_s = green.monotonic() + PATIENCE_S
+        info = self._infos.container_leased(request.environ, account, container)
+        while info.is_closed and green.monotonic() < until_s:
+            green.sleep(_POLL_INTERVAL_S)
+            info = self._infos.container_now(request.environ, account, container)
+        if info.exists:
+            # A deleted container appears to exist only because of this PUT, or of others that are being rolled back.
+            return HTTPStatus.NOT_FOUND if info.was_deleted else None
+        return HTTPStatus.NOT_FOUND if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE
+
+    def _close(self, request: Request, account: str, container: str) -> tuple[ContainerInfo, Date] | Response:
+        """Closes the container. Returns its info and the timestamp for its deletion, or an error response."""
+        for _ in range(ATTEMPTS):
+            give_up_s = green.monotonic() + CLOSED_S
+            write = self._post_state(request, account, container, CLOSED)
+            if not is_success(write.status):
+                return write_answer(write)
+            # Choose the timestamp before the check: an object that the check misses is then newer, and survives.
+            date = self._writes.date(request, account, container)
+            info = self._inspect(request, account, container)
+            if (refused := _refusal(info)) is not None:
+                return refused
+            if date is None or green.monotonic() > give_up_s:
+                break
+            # Otherwise a concurrent deletion has reopened the container, or it has been created again.
+            if info.is_closed:
+                return info, date
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _inspect(self, request: Request, account: str, container: str) -> ContainerInfo:
+        """Returns the container's info, counting its rows and those of its shards."""
+        info = self._inspect_root(request, account, container)
+        if not info.is_sharded:
+            return info
+        status = deletion_refusal(self._infos.services, request, f"{account}/{container}", info)
+        if status is None:
+            return self._inspect_root(request, account, container)
+        # The counts of a root lag behind its shards.
+        return replace(info, object_count=1) if status == HTTPStatus.CONFLICT else ContainerInfo(status)
+
+    def _inspect_root(self, request: Request, account: str, container: str) -> ContainerInfo:
+        """Returns the root's info with its rows. Waits if it is deleted and has only rows that are being rolled
+        back."""
+        info = self._infos.container_with_rows(request.environ, account, container)
+        if not (info.exists and info.was_deleted):
+            return info
+        info = self._infos.container(request.environ, account, container, fresh=True)
+        return self._infos.container_with_rows(request.environ, account, container) if info.exists else info
+
+    def _open(self, request: Request, account: str, container: str) -> None:
+        """Reopens the container. If this reaches too few replicas, the next request that waits repeats it."""
+        self._post_state(request, account, container, OPEN)
+
+    def _post_state(self, request: Request, account: str, container: str, header: tuple[str, str]) -> Write:
+        return self._writes.send(request, "POST", account, container, [OF_METADATA, header])
+
+
+def _refusal(info: ContainerInfo) -> Response | None:
+    """Returns the error response if the container cannot be deleted."""
+    if info.exists:
+        return failure(HTTPStatus.CONFLICT) if info.object_count else None
+    is_gone = info.status == HTTPStatus.NOT_FOUND
+    return failure(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.SERVICE_UNAVAILABLE)
+
+
+def _outcome(status: int, after: ContainerInfo) -> Response:
+    """Returns the response to a DELETE that some replicas have applied.
+
+    status: The combined status of the replicas.
+    after: The container's info afterwards: deleted, created again, or unknown.
+    """
+    if status == HTTPStatus.NOT_FOUND:
+        return failure(status)
+    if not is_success(status) and after.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+    return Response(HTTPStatus.NO_CONTENT, {"content-type": HTML})

@@ -1,0 +1,99 @@
+"""Sends a change of a container to all its replicas, and invalidates the container's cached info."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+from objstore.core.http.headers import title
+from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.database_timestamps import Date, date_of
+from objstore.proxy.consistency.row_quorum import is_majority, takers
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.update_targets import Headers, Servers, deal, same_for_all, target_headers
+from objstore.wire.container_change import FINAL
+from objstore.wire.update_targets import ACCOUNT, targets_of
+
+
+class ContainerWrites:
+    """The writer of container changes. There is one instance per worker."""
+
+    def __init__(self, services: Services, infos: Infos) -> None:
+        self._services = services
+        self._infos = infos
+
+    def date(self, request: Request, account: str, container: str) -> Date | None:
+        """Returns the timestamp for the request's change, or None if no majority responds. Raises BadRequest."""
+        return date_of(self._services, request, self._services.container_place(account, container))
+
+    def send(
+        self,
+        request: Request,
+        method: str,
+        account: str,
+        container: str,
+        headers: Headers,
+        date: Date | None = None,
+    ) -> Write:
+        """Sends a change on behalf of a request. Every proxy sees the change when this returns.
+
+        date: The timestamp of the change; None for the proxy's own bookkeeping.
+        """
+        services, environ = self._services, request.environ
+        place = services.container_place(account, container)
+        replicated = uses_replication(environ)
+        owner = services.account_place(account)
+        updates_account = method != "POST"
+        date = date or Date(services.clock.now())
+        own = [*headers, *([FINAL] if date.is_final else []), *services.holder_headers, *trace_headers(environ)]
+
+        def write(timestamp: Timestamp) -> Write:
+            common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal), *own, ("Content-Length", "0")]
+
+            def telling(servers: Servers) -> list[BackendRequest]:
+                update_headers = [
+                    target_headers(ACCOUNT, owner.partition, nodes, use_replication=replicated)
+                    for nodes in deal(owner.members, servers)
+                ]
+                return [BackendRequest(method, place.path, [*common, *each]) for each in update_headers]
+
+            plan = telling if updates_account else same_for_all(BackendRequest(method, place.path, common))
+            return services.write(place, plan, use_replication=replicated)
+
+        with ExitStack() as changing:
+            changing.enter_context(self._infos.changing(account, container))
+            if updates_account and services.settings.max_containers_per_account:
+                # The account's container count matters only if it is limited.
+                changing.enter_context(self._infos.changing(account))
+            written = date.written(request, services.clock, write)
+        self._infos.await_leases(written)
+        return written
+
+    def is_listed(self, request: Request, account: str, container: str, write: Write) -> bool:
+        """Returns whether every later listing of the account includes a PUT that has a final timestamp.
+
+        The container servers usually ensure this. Otherwise the proxy sends the row itself.
+        """
+        taken = takers(ACCOUNT, write.replicas.requests, write.replies)
+        is_taken = is_majority(self._services, self._services.account_place(account), taken)
+        return is_taken or self.bring_row(request, account, container)
+
+    def bring_row(self, request: Request, account: str, container: str) -> bool:
+        """Sends the container's current state to its account. Returns whether a majority of replicas has stored it."""
+        services, environ = self._services, request.environ
+        status, row = self._infos.container_row(environ, account, container)
+        if row is None:
+            return status == HTTPStatus.NOT_FOUND
+        owner = services.account_place(account)
+        headers = [("Host", "localhost"), *((title(name), value) for name, value in row.headers().items())]
+        headers += [*trace_headers(environ), ("Content-Length", "0")]
+        report = BackendRequest("PUT", owner.path + quoted(f"/{container}"), headers)
+        stored = services.write(owner, same_for_all(report), use_replication=uses_replication(environ)).stored
+        primaries = [node for node in stored.values() if node.index is not None]
+        return is_majority(services, owner, targets_of(primaries, owner.partition))

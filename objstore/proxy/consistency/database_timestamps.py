@@ -1,0 +1,86 @@
+"""Chooses the timestamp of a change to an account or a container.
+
+With strong consistency, the proxy first queries the primaries for the latest timestamp in their databases, and picks a
+later one. The change is thereby ordered after everything that was acknowledged. Anything later still is concurrent and
+may follow it, so the change is never retried with a new timestamp and no reader sees it twice. Accounts and containers
+change rarely. Objects skip this round trip, and need the rules of proxy/handlers/object_change.py instead.
+
+Otherwise, or if a server does not report its latest timestamp, the proxy uses its clock and retries for as long as the
+change meets a later timestamp.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import NamedTuple
+
+from objstore.consistency.in_sync_replicas import Voters
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.wsgi.request import Request
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.read.primary_calls import PrimaryCalls
+from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import after, dated, timestamp_of
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.wire.consistency.times import LATEST, TIMES, timestamp_in
+
+
+class Date(NamedTuple):
+    """The timestamp of a change. If is_final, it follows all acknowledged changes, and the change can be resent
+    freely."""
+
+    stamp: Timestamp
+    is_final: bool = False
+
+    def written(self, request: Request, clock: Clock, write: Callable[[Timestamp], Write]) -> Write:
+        return write(self.stamp) if self.is_final else dated(request, clock, self.stamp, write)[1]
+
+
+def date_of(services: Services, request: Request, place: Place) -> Date | None:
+    """Returns the timestamp for a client's change, or None if no majority responds. Raises BadRequest."""
+    if request.header("x-timestamp") is not None or not services.settings.is_strong:
+        return Date(timestamp_of(request, services.clock))
+    query = BackendRequest(TIMES, place.path, trace_headers(request.environ))
+    calls = services.primary_calls(place, query, uses_replication(request.environ))
+    try:
+        responses = _query_all(calls, place.settings.post_quorum_timeout)
+    finally:
+        calls.close()
+    if responses is None:
+        return None
+    latest = max(responses.latest, default=ZERO)
+    return Date(after(latest, services.clock.now()), is_final=not responses.has_unknown)
+
+
+class _Responses(NamedTuple):
+    """The timestamps that servers reported. has_unknown is true if a server responded without one."""
+
+    latest: list[Timestamp]
+    has_unknown: bool
+
+
+def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
+    """Collects the timestamps of an in-sync majority, or of all members.
+
+    The remaining members get a short wait, so that a failed change that only they have does not override this one.
+    """
+    calls.ask_all(calls.how_new)
+    unknown: set[int] = set()
+    responded = 0
+    latest, in_sync, until_s = [], Voters(calls.seats), math.inf
+    while calls.active and green.monotonic() < until_s:
+        for node, head in calls.wait_for_heads(until_s):
+            if LATEST in head.headers:
+                latest.append(timestamp_in(head.headers, LATEST))
+                in_sync.record(node, head.headers)
+            else:
+                unknown.add(calls.seats.of(node.index or 0))
+            responded += 1
+        is_enough = len(in_sync.seats) + len(unknown) >= calls.seats.majority
+        until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
+    has_quorum = until_s < math.inf or responded == len(calls.nodes)
+    return _Responses(latest, bool(unknown)) if has_quorum else None

@@ -1,0 +1,126 @@
+"""Commits or aborts in-doubt conditional writes before a 412 is returned.
+
+A client that gets 412 concludes that the object is not in the expected state, and perhaps that its own previous write
+has failed. That write must therefore not become visible afterwards. A majority promised it, so every majority includes
+a replica that still has the promise or has the write (wire/consistency/promise.py).
+
+    the replicas agree, and no promise is unresolved    There is nothing to resolve. This is the usual case.
+    a replica has a newer version                       It is pushed to the others, which commits it.
+    an unresolved promise still holds                   Its write may still arrive, so the proxy waits.
+    it has expired, and all primaries respond           No replica has or will accept the write: it is aborted.
+    it has expired, and a primary does not respond      The write stays in doubt until the next write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence, Set
+from functools import reduce
+from typing import NamedTuple
+
+from objstore.consistency.in_sync_replicas import Voters
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.promises import Promises
+from objstore.proxy.services import Place, Services
+from objstore.runtime import green
+from objstore.wire.consistency.promise import PROMISE, Unkept, plain_headers
+from objstore.wire.consistency.times import NOTHING, Times
+
+PATIENCE_S = 12.0
+"""Exceeds the life of a promise."""
+_PAUSE_S = 0.05
+
+
+class _ReplicaStates(NamedTuple):
+    """The state that the primaries report.
+
+    copies: Their versions, by index.
+    is_whole: Whether all members have responded.
+    voters: The indexes of the in-sync members.
+    """
+
+    copies: dict[int, Times]
+    unkept: Sequence[Unkept]
+    is_whole: bool
+    voters: Set[int]
+
+
+class Settlement:
+    """Resolves the in-doubt writes of one object. `headers` are those of any request for the object."""
+
+    def __init__(
+        self, services: Services, place: Place, headers: Sequence[tuple[str, str]], *, use_replication: bool
+    ) -> None:
+        self._services = services
+        self._place = place
+        self._request = BackendRequest(PROMISE, place.path, plain_headers(headers))
+        self._use_replication = use_replication
+
+    def run(self) -> Times | None:
+        """Returns the oldest version that reads can see from now on, or None if a write remains in doubt."""
+        give_up_s = green.monotonic() + PATIENCE_S
+        waiting: set[Timestamp] | None = None
+        queries_all = False
+        while green.monotonic() < give_up_s and (states := self._query(queries_all)) is not None:
+            newest = reduce(Times.joined, states.copies.values(), NOTHING)
+            # Ignore promises made from now on: they belong to later writes, and there may be no end of them.
+            unresolved = [each for each in states.unkept if each.is_open(newest)]
+            unresolved = [each for each in unresolved if waiting is None or each.stamp in waiting]
+            waiting = {each.stamp for each in unresolved}
+            if any(each.is_held for each in unresolved):
+                green.sleep(_PAUSE_S)
+            elif unresolved and not states.is_whole:
+                if queries_all:
+                    break
+                queries_all = True
+            elif self._repair(states):
+                self._release(waiting)
+                return newest
+            else:
+                queries_all = True
+                green.sleep(_PAUSE_S)
+        return None
+
+    def _query(self, queries_all: bool) -> _ReplicaStates | None:
+        """Queries a majority, or all members that respond. Returns None without a majority."""
+        calls = self._services.primary_calls(self._place, self._request, self._use_replication)
+        calls.how_new = calls.request
+        count, in_sync = len(calls.nodes), Voters(calls.seats)
+        wanted = count if queries_all else calls.seats.majority
+        copies, unresolved, responded = {}, [], 0
+        try:
+            for _ in range(wanted):
+                calls.ask_next(calls.request)
+            while len(in_sync.seats) < wanted and (calls.active or calls.ask_next(calls.request)):
+                for node, head in calls.wait_for_heads():
+                    responded += 1
+                    in_sync.record(node, head.headers)
+                    # Any other status comes from a server that does not support this query, and so records no promises.
+                    if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+                        copies[node.index or 0] = Times.of(head.status == HTTPStatus.OK, head.headers)
+                        unresolved += Unkept.all_in(head.headers)
+        finally:
+            calls.close()
+        is_quorate = len(in_sync.seats) >= calls.seats.majority or responded == count
+        return _ReplicaStates(copies, unresolved, responded == count, in_sync.indexes) if is_quorate else None
+
+    def _repair(self, states: _ReplicaStates) -> bool:
+        """Repairs replicas, and returns whether a majority now has everything that any of them had."""
+        calls = self._services.primary_calls(self._place, self._request, self._use_replication)
+        copies = states.copies
+
+        def is_enough(having: Set[int]) -> bool:
+            return len(having) == len(copies) or calls.seats.is_majority(having, states.voters)
+
+        for source, own in copies.items():
+            lacking = [other for other, times in copies.items() if not times.covers(own)]
+            having = copies.keys() - lacking
+            if not is_enough(having) and not is_enough(having.union(calls.spread(source, lacking))):
+                return False
+        return True
+
+    def _release(self, timestamps: set[Timestamp]) -> None:
+        promises = Promises(self._services, self._place, self._request.headers, use_replication=self._use_replication)
+        for timestamp in sorted(timestamps):
+            promises.withdraw(timestamp, self._place.members)

@@ -1,0 +1,127 @@
+"""Ensures that a write's row is on a majority of the container's replicas, so that every later listing includes it.
+
+Object servers send the rows before they respond. If a container server does not accept a row in time, the object server
+saves it for its updater and reports that (wire/update_targets.py). A listing reads from a majority, so it finds any row
+that a majority has. If too few have the row, the proxy resends the write to an object server that has applied it, with
+all container replicas as update targets: they may have been slow, or may be back. If that fails too, the client gets
+503.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+from objstore.consistency.write_quorum import is_done
+from objstore.core.http.headers import title
+from objstore.http.client.api import PeerTimedOut
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
+from objstore.proxy.services import Place, Services
+from objstore.proxy.write.replicated_write import WriteReply
+from objstore.proxy.write.update_targets import Headers
+from objstore.ring.model import Node
+from objstore.runtime import green
+from objstore.wire.update_targets import AGAIN, CONTAINER, LISTED, Target, decode, encode, taken_of, targets_of
+
+_PAUSES_S = (0.0, 0.1, 0.5, 1.0)
+"""The pause before each attempt to resend the write."""
+
+
+def is_in_doubt(
+    services: Services,
+    requests: Sequence[BackendRequest],
+    replies: Iterable[WriteReply],
+    rows: Place,
+    *,
+    is_shard: bool = False,
+) -> bool:
+    """Returns whether the row is not known to be on a majority of the container's replicas.
+
+    requests: The request of each slot of the write.
+    rows: The location of the container or shard that gets the row.
+    is_shard: Whether that is a shard.
+    """
+    replies = list(replies)
+    if not any(LISTED in reply.headers for reply in replies):
+        return False  # The usual case: the update targets were assigned so that the row reaches a majority.
+    if is_shard:
+        # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
+        services.refresh_members(rows)
+    return not is_majority(services, rows, takers(CONTAINER, requests, replies))
+
+
+def takers(kind: str, requests: Sequence[BackendRequest], replies: Iterable[WriteReply]) -> set[Target]:
+    """Returns the update targets that have stored the row of a write. kind is as in wire/update_targets.py."""
+    taken: set[Target] = set()
+    for reply in replies:
+        request = requests[reply.slot] if reply.slot < len(requests) else None
+        if request is not None and is_done(request.method, reply.status):
+            named = decode(kind, {name.lower(): value for name, value in request.headers}.get)
+            taken.update(taken_of(named, reply.headers))
+    return taken
+
+
+def is_brought(
+    services: Services,
+    place: Place,
+    rows: Place,
+    stored: Collection[Node],
+    method: str,
+    headers: Headers,
+    etag: str,
+    *,
+    use_replication: bool,
+) -> bool:
+    """Resends a write for the sake of its row. Returns whether a majority of the container's replicas has the row.
+
+    place: The location of the object.
+    stored: The replicas that have applied the write. They are tried first, because another one may be frozen and would
+    delay the response for node_timeout.
+    headers: The headers of the write.
+    etag: The ETag of its body. It keeps a server that no longer has the object from storing the empty body.
+    """
+    targets = targets_of(rows.members, rows.partition, use_replication=use_replication)
+    own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
+    again = BackendRequest(method, place.path, [*headers, (title(AGAIN), "yes"), *own])
+    for pause_s in _PAUSES_S:
+        green.sleep(pause_s)
+        for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
+            exchange = services.caller.start(node, again, use_replication=use_replication)
+            deadline_s = green.monotonic() + place.settings.node_timeout
+            if exchange.failure is None and not wait_for_some([exchange], deadline_s):
+                exchange.fail(PeerTimedOut(f"no response to {method}"))
+            taken = _targets_reached(services, exchange, targets)
+            if taken is not None:
+                if is_majority(services, rows, taken):
+                    return True
+                break  # Another object server would reach no more of the targets.
+    return False
+
+
+def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
+    """Returns whether these targets are all replicas of the database, or a quorum of those that count."""
+    places = {(target.address, target.device) for target in taken}
+    stored = [
+        node
+        for node in rows.members
+        if (node.address, node.name) in places or (node.replication_address, node.name) in places
+    ]
+    return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
+
+
+def _targets_reached(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:
+    """Returns the targets that have the row, or None if the server did not respond or has not applied the write.
+
+    If the server has a newer version, the row is that of the newer version.
+    """
+    head = exchange.head
+    if head is None:
+        assert exchange.failure is not None
+        services.faults.failed(exchange.node, exchange.failure)
+        return None
+    exchange.discard()
+    if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        services.faults.refused(exchange.node, head.status)
+        return None
+    is_known = is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
+    return taken_of(targets, head.headers) if is_known else None

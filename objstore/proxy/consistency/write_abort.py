@@ -1,0 +1,92 @@
+"""Aborts a write that conflicts with a newer timestamp, so that it can be retried with a new one.
+
+A write that has reached a majority cannot be aborted: a reader may have seen it, and would see it again after the write
+that replaced it. The responses to the write do not settle the matter, because read repair copies a write from one
+primary to others. The proxy therefore tells the primaries to stop propagating the write and to report where it has gone
+(wire/consistency/promise.py). With three primaries:
+
+    rejected  rejected  rejected    No request is needed, unless a handoff has the write and may replicate it.
+    stored    stored    rejected    A majority has the write, so it cannot be aborted. The same holds if the second
+                                    primary has not responded.
+    stored    rejected  rejected    Two primaries must confirm that the write went no further.
+    stored    rejected  not sent    The first two must confirm: one has not received the write by repair, and the
+                                    other has not pushed it to the third.
+
+A drive that a server lists as a primary, but this proxy's ring does not, counts as a primary that has not responded. It
+may have received the write as a handoff.
+
+For a moving replica (consistency/joint_quorum.py), both members must respond for their slot, and the slot may have the
+write if either of them may.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence, Set
+
+from objstore.consistency.write_quorum import majority
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.services import Place, Services
+from objstore.wire.consistency.promise import PROMISE, Passage, plain_headers, withdrawal_of_write
+from objstore.wire.consistency.times import PRIMARIES, devices_in
+
+
+def reach(primaries: Set[int], holders: Set[int], answers: Mapping[int, Passage]) -> Set[int]:
+    """Returns the IDs of the drives that may have a write or may still receive it.
+
+    holders: The drives that have stored the write for its proxy, or may have.
+    answers: The responses to the abort, by drive.
+    """
+    unresponsive = primaries - answers.keys()
+    repaired = {device for device, propagation in answers.items() if propagation.was_brought}
+    if repaired or holders & unresponsive:
+        return (
+            holders | repaired | unresponsive
+        )  # The write may have spread from there to any drive that has not responded.
+    return holders | {device for propagation in answers.values() for device in propagation.given & unresponsive}
+
+
+def is_withdrawn(
+    services: Services,
+    place: Place,
+    headers: Sequence[tuple[str, str]],
+    stamp: Timestamp,
+    holders: Set[int],
+    handoffs: Set[int],
+    *,
+    use_replication: bool,
+) -> bool:
+    """Aborts a write, and returns whether it is certain that no majority has had it or will have it.
+
+    headers: The headers of any request for the object.
+    holders: The primaries that have stored the write for its proxy, or may have.
+    handoffs: The handoffs that have stored it, or may have.
+    """
+    primaries, needed = {node.id for node in place.members}, majority(len(place.primaries))
+    move = place.ring.moves.get(place.partition)
+
+    def seat_count(devices: Set[int]) -> int:
+        return len(devices) - (move is not None and move.source in devices and move.destination in devices)
+
+    if seat_count(holders) >= needed:
+        return False
+    request_headers = [*plain_headers(headers), *withdrawal_of_write(stamp, sorted(primaries))]
+    calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, request_headers), use_replication)
+    responses: dict[int, Passage] = {}
+    responded: set[int] = set()
+    try:
+        calls.ask_all(calls.request)
+        while calls.active:
+            for node, head in calls.wait_for_heads():
+                # A server that does not support the request does not perform read repair either.
+                if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
+                    responses[node.id] = Passage.of(head.headers)
+                    responded.add(node.index or 0)
+                    primaries.update(devices_in(head.headers.get(PRIMARIES)))
+            reached = reach(primaries, holders | (handoffs & primaries), responses)
+            if calls.seats.is_majority(responded) and seat_count(reached) < needed:
+                return True
+        return False
+    finally:
+        calls.close()

@@ -1,0 +1,182 @@
+"""The registry of S3 bucket names, which assigns each name to one account of the cluster.
+
+A claim is a row `<bucket>/<account>` in a system container; there is no lock and no leader. A proxy claims a name by
+writing its row to a majority of the replicas and then reading from a majority that there is no other claim. Of two
+concurrent claimants at least the later one sees the other, so they never both succeed. A claimant that sees other
+claims withdraws, except that the oldest claim waits for the others to withdraw. An attempt ends at once if the first
+read finds a claim whose container exists or may still be created.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from objstore.consistency.joint_quorum import seats_of
+from objstore.core.errors import DomainError
+from objstore.core.names import quoted
+from objstore.core.timestamp import Timestamp
+from objstore.http.wsgi.environ import Environ
+from objstore.peers.node_client import NodeClient, Reply
+from objstore.peers.queue_rows import QueueRows, Removal, direct_client
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.services import Services
+from objstore.runtime import green
+from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
+
+ACCOUNT = ".buckets"
+ROW_TYPE = "application/x-bucket-name"
+_KNOWN_S = 5.0
+_UNKNOWN_S = 1.0
+_KNOWN_MAX = 10_000
+_CREATION_S = 60.0
+"""How long a claim is valid while its container does not exist yet."""
+_TRIES, _PAUSE_S = 40, 0.05
+
+
+class _TooFew(DomainError):
+    """Too few replicas of a registry container have responded."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class _Claim:
+    """A claim on a name. `at` is its time in the format of listings."""
+
+    at: str
+    account: str
+
+
+class _Known(NamedTuple):
+    """A cached owner. `stamp` is the name's generation from before the lookup."""
+
+    owner: str | None
+    until_s: float
+    stamp: int
+
+
+_NOTHING = _Known(None, 0.0, -1)
+
+
+class ClaimedNames:
+    """The worker's implementation of BucketNames."""
+
+    def __init__(self, services: Services, infos: Infos) -> None:
+        self._services = services
+        self._infos = infos
+        self._calls: NodeClient = direct_client()
+        self._rows = QueueRows(self._calls, lambda: services.rings.container.current, services.cluster.secrets)
+        self._known: dict[str, _Known] = {}
+
+    def owner(self, environ: Environ, bucket: str) -> str | None:
+        known = self._known.get(bucket, _NOTHING)
+        generation = self._services.generations.stamp(_generation(bucket))
+        is_kept = known.stamp == generation and self._services.clock.monotonic() < known.until_s
+        if is_kept and self._still_holds(environ, bucket, known.owner):
+            return known.owner
+        try:
+            found = self._valid_claims(environ, bucket, self._claims(bucket, is_majority=False))
+        except _TooFew:
+            return known.owner
+        return self._remember(bucket, min(found).account if found else None, generation)
+
+    def claim(self, environ: Environ, bucket: str, account: str) -> str | None:
+        try:
+            found = self._claimed(environ, bucket, account)
+        except _TooFew:
+            return None
+        return self._remember(bucket, found, self._changed(bucket))
+
+    def release(self, bucket: str, account: str) -> None:
+        self._withdraw(bucket, account)
+        self._changed(bucket)
+
+    def _still_holds(self, environ: Environ, bucket: str, owner: str | None) -> bool:
+        """Returns whether a cached owner is still valid.
+
+        With strong consistency, a change through another node applies at once. An owner is then valid only while its
+        container exists, and the absence of an owner is not cached.
+        """
+        if not self._services.settings.is_strong:
+            return True
+        return owner is not None and self._infos.container(environ, owner, bucket).status != 404
+
+    def _changed(self, bucket: str) -> int:
+        """Invalidates the name in all workers of this node, and returns its new generation."""
+        self._services.generations.bump(_generation(bucket))
+        return self._services.generations.stamp(_generation(bucket))
+
+    def _claimed(self, environ: Environ, bucket: str, account: str) -> str | None:
+        """Claims the name and returns its owner, or None if the claim could not be stored. Raises _TooFew."""
+        claims = self._valid_claims(environ, bucket, self._claims(bucket))
+        others = [claim for claim in claims if claim.account != account]
+        if others:
+            return min(others).account
+        if claims:
+            return account
+        now = self._services.clock.now()
+        container, name = _place(bucket), f"{bucket}/{account}"
+        row = ContainerUpdate("PUT", ACCOUNT, container, name, 0, now, 0, ROW_TYPE, EMPTY_ETAG)
+        if not self._rows.add_many([row]):
+            self._withdraw(bucket, account)
+            return None
+        own = _Claim(now.isoformat, account)
+        for _ in range(_TRIES):
+            others = [each for each in self._claims(bucket) if each.account != account]
+            others = self._valid_claims(environ, bucket, others)
+            if not others:
+                return account
+            if min(others) < own:
+                break
+            green.sleep(_PAUSE_S)
+        self._withdraw(bucket, account)
+        return min(others).account
+
+    def _claims(self, bucket: str, *, is_majority: bool = True) -> list[_Claim]:
+        """Returns the claims that any responding replica has. Raises _TooFew."""
+        container = _place(bucket)
+        ring = self._services.rings.container.current
+        partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
+        nodes = ring.members(partition)
+        path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&prefix={quoted(bucket)}/"
+        responses = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
+        usable = [reply for reply in responses if reply.is_success or reply.status == 404]
+        responded = {reply.node.index or 0 for reply in usable}
+        if not usable or (is_majority and not seats_of(nodes).is_majority(responded)):
+            raise _TooFew(f"{len(usable)} of {len(nodes)} servers responded to the lookup of bucket {bucket!r}")
+        rows = {
+            row["name"]: row["last_modified"] for reply in usable if reply.is_success for row in json.loads(reply.body)
+        }
+        return [_Claim(at, name.partition("/")[2]) for name, at in rows.items()]
+
+    def _valid_claims(self, environ: Environ, bucket: str, claims: list[_Claim]) -> list[_Claim]:
+        """Returns the claims whose container exists or may still be created."""
+        oldest = Timestamp(self._services.clock.now().ticks - int(_CREATION_S * 100_000)).isoformat
+        return [
+            claim
+            for claim in claims
+            if claim.at > oldest or self._infos.container(environ, claim.account, bucket, fresh=True).status != 404
+        ]
+
+    def _withdraw(self, bucket: str, account: str) -> None:
+        removal = Removal(f"{bucket}/{account}", self._services.clock.now())
+        self._rows.remove(ACCOUNT, _place(bucket), [removal], by_quorum=True)
+
+    def _remember(self, bucket: str, owner: str | None, generation: int) -> str | None:
+        if len(self._known) >= _KNOWN_MAX:
+            self._known.pop(next(iter(self._known)))
+        life_s = _UNKNOWN_S if owner is None else _KNOWN_S
+        self._known[bucket] = _Known(owner, self._services.clock.monotonic() + life_s, generation)
+        return owner
+
+
+def _generation(bucket: str) -> str:
+    """Returns the name's key in the table of generations (runtime/shared_memory/generations.py). No account has such a
+    key."""
+    return f"bucket {bucket}"
+
+
+def _place(bucket: str) -> str:
+    """Returns which of the sixteen registry containers holds the name. A million names make 60,000 rows in each."""
+    return f"names-{hashlib.md5(bucket.encode(), usedforsecurity=False).hexdigest()[0]}"

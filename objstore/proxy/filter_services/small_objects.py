@@ -1,0 +1,213 @@
+"""Fetches many small objects with one request per drive instead of one per object (wire/collect.py).
+
+The result equals that of a GET of each object. Every object is routed and authorized separately, is requested from a
+primary in its policy's order, and is used only if it is exactly the expected object. If a server is unresponsive,
+fails, has a different object or does not support the request, the caller falls back to a GET, which tries the other
+replicas. A server that does not support COLLECT, such as Swift's, is not sent it again for a while. Small responses are
+read whole, and larger ones are streamed (streamed_bodies.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+
+from objstore.authz.check import denial
+from objstore.core.errors import DomainError
+from objstore.core.http.headers import is_true
+from objstore.core.names import quoted, text_of
+from objstore.http.client.api import BadResponse, PeerError, ResponseHead
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import RAW_TARGET, Environ, SmallObject
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.subrequest import child_environ
+from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
+from objstore.proxy.filter_services.streamed_bodies import Arrivals, ArrivingBody
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.object_policy import object_policy
+from objstore.proxy.routing import Refusal, route
+from objstore.proxy.services import Place, Services, uses_replication
+from objstore.ring.model import Node
+from objstore.runtime import green
+from objstore.wire import collect as wire
+from objstore.wire.collect import HELD_BYTES, Wanted
+from objstore.wire.request import of_policy
+
+RETRY_S = 600.0
+"""How long a server that does not support COLLECT gets GETs instead."""
+_PLAIN_INSIDE = frozenset({"slo", "dlo", "versioned_writes", "symlink", "proxy_logging"})
+"""The filters that return a plain object (wire/collect.py) exactly as it is stored."""
+_UNSUPPORTED = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
+
+Body = memoryview | ArrivingBody
+Found = list[Body | None]
+
+
+def reads_plainly(filters: Sequence[str]) -> bool:
+    """Returns whether no filter between those that join segments and the proxy can change what is read.
+
+    filters: The entry points, in pipeline order.
+    """
+    first = next((index for index, name in enumerate(filters) if name in ("slo", "dlo")), len(filters))
+    return _PLAIN_INSIDE.issuperset(filters[first:])
+
+
+@dataclass(eq=False, slots=True)
+class _Batch:
+    """The objects requested from one drive. `indexes` are their positions among all requested objects."""
+
+    node: Node
+    place: Place
+    policy_index: int
+    wanted: list[Wanted] = field(default_factory=list)
+    indexes: list[int] = field(default_factory=list)
+
+    def request(self, trace: Iterable[tuple[str, str]]) -> BackendRequest:
+        body = wire.question(self.wanted)
+        headers = [of_policy(self.policy_index), ("Content-Length", str(len(body))), *trace]
+        return BackendRequest(wire.METHOD, f"/{self.place.partition}", headers, body)
+
+
+class Collector:
+    """The worker's implementation of SmallObjectService."""
+
+    most = wire.OBJECTS_AT_MOST
+    most_bytes = wire.OBJECT_BYTES
+
+    def __init__(self, services: Services, infos: Infos) -> None:
+        self._services = services
+        self._infos = infos
+        self._refused_until: dict[tuple[str, int], float] = {}
+
+    def collect(self, environ: Environ, objects: Sequence[SmallObject], *, source: str) -> Found:
+        assert len(objects) <= self.most
+        found: Found = [None] * len(objects)
+        if uses_replication(environ) or is_true(environ.get("HTTP_X_NEWEST")):
+            return found
+        holds = sum(each.size for each in objects) <= HELD_BYTES
+        trace = [("Host", environ.get("HTTP_HOST", "localhost")), *trace_headers(environ)]
+        batches: dict[Exchange, _Batch] = {}
+        try:
+            for batch in self._batches(environ, objects, source):
+                batches[self._services.caller.start(batch.node, batch.request(trace))] = batch
+            self._gather(batches, found, holds)
+        except BaseException:
+            for body in found:
+                if isinstance(body, ArrivingBody):
+                    body.close()
+            raise
+        finally:
+            for exchange in batches:
+                exchange.discard()
+        return found
+
+    def _batches(self, environ: Environ, objects: Sequence[SmallObject], source: str) -> list[_Batch]:
+        """Groups the objects by drive into a few batches of similar size."""
+        batches: dict[tuple[object, ...], _Batch] = {}
+        template = child_environ(environ, "GET", "/", source=source)
+        for index, each in enumerate(objects):
+            placed = self._locate({**template, "PATH_INFO": each.path}, each)
+            if placed is None:
+                continue
+            place, policy_index, wanted = placed
+            nodes = [node for node in place.order.nearest(place.ring, place.partition) if self._supports_collect(node)]
+            known = [batch for node in nodes if (batch := batches.get((policy_index, *_key(node)))) is not None]
+            if known:
+                batch = min(known, key=lambda batch: len(batch.wanted))
+            elif nodes:
+                batch = batches[policy_index, *_key(nodes[0])] = _Batch(nodes[0], place, policy_index)
+            else:
+                continue
+            batch.wanted.append(wanted)
+            batch.indexes.append(index)
+        return list(batches.values())
+
+    def _locate(self, environ: Environ, known: SmallObject) -> tuple[Place, int, Wanted] | None:
+        """Returns the location of an object, or None if the caller may not read it."""
+        try:
+            environ[RAW_TARGET] = quoted(text_of(known.path))
+            path = route(environ, self._services.cluster.limits)
+            if isinstance(path, Refusal) or not (path.account and path.container and path.obj):
+                return None
+            info = self._infos.container(environ, path.account, path.container)
+            if denial(Request(environ), info.read_acl, info) is not None:
+                return None
+            index = object_policy(environ, info)
+            if index is None:
+                return None
+            place = self._services.object_place(index, path.account, path.container, path.obj)
+        except DomainError:
+            return None
+        name = f"/{path.account}/{path.container}/{path.obj}"
+        return place, index, Wanted(str(place.partition), name, known.etag, known.size)
+
+    def _supports_collect(self, node: Node) -> bool:
+        until_s = self._refused_until.get(node.address)
+        return until_s is None or until_s <= self._services.clock.monotonic()
+
+    def _gather(self, batches: dict[Exchange, _Batch], found: Found, holds: bool) -> None:
+        """Collects the responses that arrive before a GET would try the next replica. With `holds`, buffers the
+        bodies."""
+        waiting = list(batches)
+        deadline_s = green.monotonic() + max((self._timeout_s(batch.place) for batch in batches.values()), default=0.0)
+        while waiting:
+            completed = wait_for_some(waiting, deadline_s)
+            if not completed:
+                for exchange in waiting:
+                    self._services.faults.silent(exchange.node)
+                return
+            for exchange in completed:
+                waiting.remove(exchange)
+                batch = batches[exchange]
+                bodies = self._bodies_of(exchange, batch, holds)
+                del batches[exchange]
+                for index, body in zip(batch.indexes, bodies, strict=False):
+                    found[index] = body
+
+    @staticmethod
+    def _timeout_s(place: Place) -> float:
+        settings = place.settings
+        return settings.concurrency_timeout if settings.concurrent_gets else settings.node_timeout
+
+    def _bodies_of(self, exchange: Exchange, batch: _Batch, holds: bool) -> Sequence[Body | None]:
+        """Returns the bodies of a response. After a failure, returns none and counts the failure against the server."""
+        try:
+            head = exchange.head
+            if head is None:
+                assert exchange.failure is not None
+                raise exchange.failure
+            if head.status == HTTPStatus.OK:
+                return self._bodies(exchange, head, batch, holds)
+        except PeerError as error:
+            exchange.fail(error)
+            self._services.faults.failed(exchange.node, error)
+            return ()
+        exchange.discard()
+        if head.status in _UNSUPPORTED:
+            self._refused_until[exchange.node.address] = self._services.clock.monotonic() + RETRY_S
+        elif head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._services.faults.refused(exchange.node, head.status)
+        return ()
+
+    def _bodies(self, exchange: Exchange, head: ResponseHead, batch: _Batch, holds: bool) -> Sequence[Body | None]:
+        """Returns the bodies of a 200 response. Raises PeerError, also for a malformed response."""
+        length, wanted = head.length, batch.wanted
+        if length is None:
+            raise BadResponse(f"the response to {wire.METHOD} has no Content-Length")
+        try:
+            are_here = wire.are_here(head.headers.get(wire.HERE, ""), length, wanted)
+        except ValueError as error:
+            raise BadResponse(str(error)) from None
+        stall_s = batch.place.settings.recoverable_node_timeout
+        if holds:
+            data = exchange.connection.read_whole(length, stall_s)
+            exchange.connection.release()
+            return wire.split(data, wanted, are_here)
+        sizes = [each.size for each, is_here in zip(wanted, are_here, strict=True) if is_here]
+        arriving = iter(Arrivals(exchange, sizes, stall_s, self._services.faults).bodies)
+        return [next(arriving) if is_here else None for is_here in are_here]
+
+
+def _key(node: Node) -> tuple[object, ...]:
+    return (*node.address, node.name)

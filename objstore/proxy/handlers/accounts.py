@@ -1,0 +1,145 @@
+"""GET, HEAD, PUT, POST and DELETE of accounts. See doc/formats/servers.md."""
+
+from __future__ import annotations
+
+from objstore.authz.check import is_owner
+from objstore.core.constraints import check_metadata
+from objstore.core.http.headers import title
+from objstore.core.limits import Limits
+from objstore.core.names import ClientPath
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, JSON, Response, page
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.database_timestamps import date_of
+from objstore.proxy.headers import hide_owner_headers, kept_headers, trace_headers
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.listings import BadQuery, listing
+from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.routing import METHODS
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.update_targets import same_for_all
+from objstore.wire import account_info
+
+_SYSMETA = "x-account-sysmeta-"
+
+
+class Accounts:
+    def __init__(self, services: Services, infos: Infos) -> None:
+        self._services = services
+        self._infos = infos
+        self._autocreates = services.settings.account_autocreate
+
+    @property
+    def _limits(self) -> Limits:
+        return self._services.cluster.limits
+
+    def read(self, request: Request, path: ClientPath) -> Response:
+        """Handles GET and HEAD."""
+        account = _account(path)
+        place = self._services.account_place(account)
+        limit = self._limits.account_listing_limit
+        try:
+            response = listing(self._services, request, place, limit, [account_info.FOR_CLIENTS])
+        except BadQuery as error:
+            return page(HTTPStatus.BAD_REQUEST, error.reason)
+        if response.status == HTTPStatus.NOT_FOUND:
+            if account_info.is_deleted(response.headers):
+                return Response(HTTPStatus.GONE, {"content-type": HTML, **account_info.DELETED})
+            if self._autocreates:
+                return empty_account(request.method, self._services.clock.now())
+        response.headers.pop("x-put-timestamp", None)
+        if not is_owner(request):
+            hide_owner_headers(response.headers)
+        return response
+
+    def put(self, request: Request, path: ClientPath) -> Response:
+        if not self._services.settings.allow_account_management:
+            return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
+        return self._write(request, path)
+
+    def post(self, request: Request, path: ClientPath) -> Response:
+        response = self._write(request, path)
+        if response.status != HTTPStatus.NOT_FOUND or not self._autocreates or account_info.STATUS in response.headers:
+            return response
+        if not self.create(request.environ, _account(path)):
+            return page(HTTPStatus.SERVICE_UNAVAILABLE, "The account could not be created")
+        return self._write(request, path)
+
+    def delete(self, request: Request, path: ClientPath) -> Response:
+        if request.environ.get("QUERY_STRING"):
+            return page(HTTPStatus.BAD_REQUEST, "Query parameters are not allowed when an account is deleted")
+        if not self._services.settings.allow_account_management:
+            return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
+        return self._write(request, path)
+
+    def create(self, environ: Environ, account: str) -> bool:
+        """Creates an account on its first use, and returns True if a quorum has stored it.
+
+        Only the account sysmeta that filters have set is taken from the request.
+        """
+        place = self._services.account_place(account)
+        headers = [("Host", "localhost"), ("X-Timestamp", self._services.clock.now().internal)]
+        if environ.get(TRANSACTION_ID):
+            headers += [
+                ("X-Trans-Id", environ[TRANSACTION_ID]),
+                ("X-Openstack-Request-Id", environ[TRANSACTION_ID]),
+            ]
+        headers += [
+            (title(name), value) for name, value in kept_headers(environ, "account") if name.startswith(_SYSMETA)
+        ]
+        headers += [*self._services.holder_headers, ("Content-Length", "0")]
+        request = BackendRequest("PUT", place.path, headers)
+        with self._infos.changing(account):
+            write = self._services.write(place, same_for_all(request))
+        self._infos.await_leases(write)
+        return write.quorum.has_success
+
+    def _write(self, request: Request, path: ClientPath) -> Response:
+        account = _account(path)
+        kept = list(kept_headers(request.environ, "account"))
+        if request.method != "DELETE":
+            check_metadata(request.headers(), "account", self._limits)
+        place = self._services.account_place(account)
+        headers = [
+            *((title(name), value) for name, value in kept),
+            *self._services.holder_headers,
+            *trace_headers(request.environ),
+            ("Content-Length", "0"),
+        ]
+
+        def write(timestamp: Timestamp) -> Write:
+            common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal)]
+            backend = BackendRequest(request.method, place.path, [*common, *headers])
+            return self._services.write(place, same_for_all(backend), use_replication=uses_replication(request.environ))
+
+        chosen = date_of(self._services, request, place)
+        if chosen is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        with self._infos.changing(account):
+            written = chosen.written(request, self._services.clock, write)
+        self._infos.await_leases(written)
+        response = write_answer(written, (account_info.STATUS,))
+        if response.status == HTTPStatus.NOT_FOUND:
+            # As in Swift's recorded response (acct-put-reseller), this is the only error without a body.
+            response.body = b""
+        return response
+
+
+def _account(path: ClientPath) -> str:
+    assert path.account is not None
+    return path.account
+
+
+def empty_account(method: str, now: Timestamp) -> Response:
+    """Returns the response for an account that has not been used yet and will be created automatically."""
+    headers = {
+        "content-type": JSON,
+        **account_info.usage(0, 0, 0),
+        "x-timestamp": now.normal,
+        "x-put-timestamp": now.normal,
+    }
+    return Response(HTTPStatus.OK, headers, b"" if method == "HEAD" else b"[]")

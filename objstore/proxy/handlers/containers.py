@@ -1,0 +1,267 @@
+"""GET, HEAD, PUT, POST and DELETE of containers. See doc/formats/servers.md."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from objstore.authz import swift_acl
+from objstore.authz.bucket_access import ACL, OLD_ACL
+from objstore.authz.check import denial, is_owner
+from objstore.core.constraints import check_metadata, check_name
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import environ_key, title
+from objstore.core.names import ClientPath, text_of, wsgi_of
+from objstore.core.policy import Policy
+from objstore.core.uploads import bucket_of
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import RESELLER, Environ
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page, plain
+from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.consistency.database_timestamps import Date
+from objstore.proxy.handlers.accounts import Accounts
+from objstore.proxy.headers import hide_owner_headers, kept_headers
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.listings import listing
+from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.services import Services
+from objstore.proxy.shards.deletion import deletion_refusal
+from objstore.proxy.shards.listing import with_sharded_rows
+from objstore.proxy.write.timestamps import timestamp_of
+from objstore.proxy.write.update_targets import Headers
+from objstore.wire import account_info, container_change
+from objstore.wire.container_info import RECORD_TYPE, is_sharded, last_modified, was_deleted
+from objstore.wire.request import POLICY_INDEX
+
+_ACLS = (("x-container-read", False), ("x-container-write", True))
+_LIST_KEYS = frozenset(environ_key(form) for name, _ in _ACLS for form in (name, f"x-remove-{name[2:]}"))
+
+
+class Containers:
+    def __init__(
+        self,
+        services: Services,
+        infos: Infos,
+        accounts: Accounts,
+        writes: ContainerWrites,
+        deletions: ContainerDeletions,
+    ) -> None:
+        self._services = services
+        self._infos = infos
+        self._accounts = accounts
+        self._writes = writes
+        self._deletions = deletions
+
+    def read(self, request: Request, path: ClientPath) -> Response:
+        """Handles GET and HEAD. The ACL is checked before a replica is queried."""
+        account, container = _names(path)
+        info = self._infos.container(request.environ, account, container)
+        denied = denial(request, info.read_acl, info)
+        if denied is not None:
+            return denied
+        if info.status == HTTPStatus.NOT_FOUND:
+            return self._for_client(request, failure(HTTPStatus.NOT_FOUND))
+        place = self._services.container_place(account, container)
+        limit = self._services.cluster.limits.container_listing_limit
+        response = listing(self._services, request, place, limit)
+        if self._services.settings.is_strong and is_success(response.status) and was_deleted(response.headers):
+            # The container was deleted but still has rows, so its existence is not decided yet.
+            info = self._infos.container(request.environ, account, container, fresh=True)
+            if not info.exists:
+                is_gone = info.status == HTTPStatus.NOT_FOUND
+                return self._for_client(request, failure(info.status if is_gone else HTTPStatus.SERVICE_UNAVAILABLE))
+            response = listing(self._services, request, place, limit)
+        # An internal client that names a record type wants the records of this one database.
+        if request.method == "GET" and is_sharded(response.headers) and request.header(RECORD_TYPE) is None:
+            response = with_sharded_rows(self._services, request, f"{account}/{container}", response)
+        return self._for_client(request, response)
+
+    def _for_client(self, request: Request, response: Response) -> Response:
+        """Prepares a response for the client: adds the policy's name and hides what only the owner may see."""
+        headers = response.headers
+        headers.pop("x-put-timestamp", None)
+        if (modified := last_modified(headers)) is not None:
+            headers["last-modified"] = modified
+        index = headers.get(POLICY_INDEX)
+        policy = self._services.cluster.policies.by_index(index) if index is not None else None
+        if policy is not None and response.status < HTTPStatus.BAD_REQUEST:
+            headers["x-storage-policy"] = policy.name
+        if request.environ.get(RESELLER):
+            headers["x-container-sharding"] = str(is_sharded(headers))
+        if not is_owner(request):
+            hide_owner_headers(headers)
+        return response
+
+    def put(self, request: Request, path: ClientPath) -> Response:
+        account, container = _names(path)
+        environ = request.environ
+        limits = self._services.cluster.limits
+        refused = self._headers_refusal(request)
+        if refused is not None:
+            return refused
+        self._replace_s3_acl(environ, account, container)
+        headers = self._checked_headers(request)
+        policy = self._requested_policy(request)
+        try:
+            check_name(container, "Container", limits.max_container_name_length)
+        except BadRequest as error:
+            return page(HTTPStatus.BAD_REQUEST, error.reason)
+        refused = self._account_refusal(environ, account, container)
+        if refused is not None:
+            return refused
+        default = self._services.cluster.policies.default
+        headers.append(container_change.policy(None if policy is None else policy.index, default.index))
+        return self._put(request, account, container, headers)
+
+    def _put(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        date = self._writes.date(request, account, container)
+        if date is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        write = self._writes.send(request, "PUT", account, container, headers, date)
+        if date.is_final and is_success(write.status):
+            is_listed = partial(self._writes.is_listed, request, account, container, write)
+            if not (is_listed() or (self._recreate_account(request, account) and is_listed())):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        elif write.status == HTTPStatus.NOT_FOUND and self._recreate_account(request, account):
+            write = self._writes.send(request, "PUT", account, container, headers, date)
+        return write_answer(write)
+
+    def _recreate_account(self, request: Request, account: str) -> bool:
+        """Creates the account again after a ring change, when most of its primaries have not received it yet.
+
+        Replication later merges the real account into the empty one.
+        """
+        return self._services.settings.account_autocreate and self._accounts.create(request.environ, account)
+
+    def post(self, request: Request, path: ClientPath) -> Response:
+        account, container = _names(path)
+        refused = self._headers_refusal(request)
+        if refused is not None:
+            return refused
+        self._replace_s3_acl(request.environ, account, container)
+        headers = self._checked_headers(request)
+        missing = self._missing_account(request.environ, account)
+        if missing is not None:
+            return missing
+        if self._services.settings.is_strong:
+            return self._post_strong(request, account, container, headers)
+        return self._write(request, account, container, headers)
+
+    def _post_strong(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        """Handles a POST under strong consistency. Returns 404 only if no replica can have stored the POST.
+
+        Metadata stored by a replica that missed the DELETE would reappear when the container is created again.
+        """
+        if self._infos.container(request.environ, account, container).status == HTTPStatus.NOT_FOUND:
+            return failure(HTTPStatus.NOT_FOUND)
+        date = self._writes.date(request, account, container)
+        if date is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        if not container_change.keeps_timestamp(request.header):
+            headers = [*headers, container_change.posted(date.stamp)]
+        # Without this header, a replica that missed a DELETE would treat the POST as a later PUT.
+        headers = [*headers, container_change.OF_METADATA]
+        write = self._writes.send(request, "POST", account, container, headers, date)
+        is_open = write.status == HTTPStatus.NOT_FOUND and (write.stored or write.replicas.unanswered)
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_open else write_answer(write)
+
+    def delete(self, request: Request, path: ClientPath) -> Response:
+        account, container = _names(path)
+        missing = self._missing_account(request.environ, account)
+        if missing is not None:
+            return missing
+        headers = [(title(name), value) for name, value in kept_headers(request.environ, "container")]
+        if self._services.settings.is_strong and request.header("x-timestamp") is None:
+            return self._deletions.delete(request, account, container, headers)
+        info = self._infos.container(request.environ, account, container, fresh=True)
+        status = deletion_refusal(self._services, request, f"{account}/{container}", info)
+        return self._write(request, account, container, headers) if status is None else failure(status)
+
+    def _write(self, request: Request, account: str, container: str, headers: Headers) -> Response:
+        """Writes a change when consistency is not strong, or when the client supplies the timestamp."""
+        date = Date(timestamp_of(request, self._services.clock))
+        return write_answer(self._writes.send(request, request.method, account, container, headers, date))
+
+    def _headers_refusal(self, request: Request) -> Response | None:
+        """Normalizes the ACL headers. Returns an error response for an invalid ACL or a non-ASCII metadata name."""
+        for name, _ in request.headers("x-container-meta-"):
+            if not name.isascii():
+                return page(HTTPStatus.BAD_REQUEST, "Metadata names are ASCII")
+        for header, is_write in _ACLS:
+            given = request.header(header)
+            if given:
+                try:
+                    request.environ[environ_key(header)] = wsgi_of(
+                        swift_acl.clean(text_of(given), for_writing=is_write)
+                    )
+                except BadRequest as error:
+                    return page(HTTPStatus.BAD_REQUEST, error.reason)
+        return None
+
+    def _replace_s3_acl(self, environ: Environ, account: str, container: str) -> None:
+        """Removes an S3 ACL when the request sets a Swift ACL, because a container has only one.
+
+        Requests from the S3 layer set both headers themselves.
+        """
+        if _LIST_KEYS.isdisjoint(environ):
+            return
+        sysmeta = self._infos.container(environ, account, container).sysmeta
+        for name in (ACL, OLD_ACL):
+            if name in sysmeta:
+                environ.setdefault(environ_key(f"x-container-sysmeta-{name}"), "")
+
+    def _checked_headers(self, request: Request) -> Headers:
+        """Returns the headers that the container server is to store. Raises BadRequest."""
+        check_metadata(request.headers(), "container", self._services.cluster.limits)
+        return [(title(name), value) for name, value in kept_headers(request.environ, "container")]
+
+    def _requested_policy(self, request: Request) -> Policy | None:
+        name = request.header("x-storage-policy")
+        if not name:
+            return None
+        policy = self._services.cluster.policies.by_name(name)
+        if policy is None:
+            raise BadRequest(f"Invalid X-Storage-Policy '{name}'")
+        if policy.is_deprecated:
+            raise BadRequest(f"Storage Policy '{policy.name}' is deprecated")
+        return policy
+
+    def _missing_account(self, environ: Environ, account: str) -> Response | None:
+        """Returns 404 if the account does not exist, 503 if that is unknown, and None if it exists."""
+        if account.startswith(self._services.cluster.limits.auto_create_account_prefix):
+            return None
+        info = self._infos.account(environ, account)
+        if info.exists:
+            return None
+        is_known = info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+        return failure(HTTPStatus.NOT_FOUND if is_known else HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _account_refusal(self, environ: Environ, account: str, container: str) -> Response | None:
+        """Returns an error response if the account cannot get this container. Creates the account if that is
+        allowed."""
+        settings = self._services.settings
+        if account.startswith(self._services.cluster.limits.auto_create_account_prefix):
+            return None
+        info = self._infos.account(environ, account)
+        if info.status == HTTPStatus.NOT_FOUND and settings.account_autocreate:
+            if not self._accounts.create(environ, account):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+            info = self._infos.account(environ, account)
+        if info.status == HTTPStatus.GONE:
+            return page(HTTPStatus.GONE, "The account is deleted", account_info.DELETED)
+        if info.status == HTTPStatus.NOT_FOUND:
+            return failure(HTTPStatus.NOT_FOUND)
+        if not info.exists:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        # The hidden container of multipart parts is not counted.
+        most = 0 if bucket_of(container) else settings.max_containers_per_account
+        if most and info.container_count >= most and account not in settings.max_containers_whitelist:
+            if not self._infos.container(environ, account, container).exists:
+                return plain(HTTPStatus.FORBIDDEN, f"Reached container limit of {most}")
+        return None
+
+
+def _names(path: ClientPath) -> tuple[str, str]:
+    assert path.account is not None and path.container is not None
+    return path.account, path.container

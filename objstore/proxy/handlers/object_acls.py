@@ -1,0 +1,55 @@
+"""Records in a container's metadata that it has objects with their own ACLs, before the first one is written.
+
+In other containers, authorization does not look for an object ACL when the container grants no access
+(authz/evaluation.py).
+"""
+
+from __future__ import annotations
+
+from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
+from objstore.authz.request_parser import visible_container
+from objstore.core.http.headers import environ_key, title
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.response import Response
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Services
+from objstore.proxy.write.update_targets import same_for_all
+
+_ACL_KEY = environ_key(OBJECT_ACL)
+_MARK = title(f"x-container-sysmeta-{OBJECT_ACLS}")
+
+
+def mark_container(
+    services: Services, infos: Infos, environ: Environ, path: ClientPath, info: ContainerInfo
+) -> Response | None:
+    """Sets the flag, if necessary, before an authorized object write. Returns an error response if that fails.
+
+    info: The info of the object's container.
+    """
+    if _ACL_KEY not in environ:
+        return None
+    assert path.account is not None and path.container is not None
+    account, container = path.account, visible_container(path.container)
+    if container != path.container:
+        info = infos.container(environ, account, container)
+    if OBJECT_ACLS in info.sysmeta:
+        return None
+    place = services.container_place(account, container)
+    headers = [
+        ("Host", "localhost"),
+        ("X-Timestamp", services.clock.now().internal),
+        (_MARK, "true"),
+        *services.holder_headers,
+        *trace_headers(environ),
+        ("Content-Length", "0"),
+    ]
+    with infos.changing(account, container):
+        write = services.write(place, same_for_all(BackendRequest("POST", place.path, headers)))
+    infos.await_leases(write)
+    return None if is_success(write.status) else failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -1,0 +1,235 @@
+"""The logic that PUT, POST and DELETE of objects share: the request for each replica, and its timestamp and order.
+
+See doc/formats/servers.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import lru_cache
+from typing import NamedTuple
+
+from objstore.consistency.write_quorum import is_done, quorum_size
+from objstore.core.http.headers import title
+from objstore.core.info import ContainerInfo
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.conditional_write import Comparison, Turn, is_conditional
+from objstore.proxy.consistency.promises import Outcome, Promises
+from objstore.proxy.consistency.row_quorum import is_brought, is_in_doubt
+from objstore.proxy.consistency.write_abort import is_withdrawn
+from objstore.proxy.headers import object_headers, trace_headers
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Place, Services
+from objstore.proxy.shards.routing import ShardRouter, shard_of
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import ATTEMPTS, dated, done_by, is_done_by_quorum, later
+from objstore.proxy.write.update_targets import (
+    Headers,
+    RequestPlan,
+    Servers,
+    deal,
+    deal_backwards,
+    serving,
+    target_headers,
+)
+from objstore.ring.model import Node, Ring
+from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.times import Times
+from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
+from objstore.wire.request import POLICY_INDEX, of_policy
+from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard
+
+NO_BODY = ("Content-Length", "0")
+_CLEANS = title(CLEANS_QUEUE)
+_QUEUE_CLEANERS = 2
+"""The number of requests that remove an old entry from the expiry queue."""
+_SET_HERE = frozenset({
+    "X-Delete-At", "Etag", title(POLICY_INDEX),
+    "If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range",
+})  # fmt: skip
+
+
+class Change(NamedTuple):
+    """An authorized and timestamped request to change an object.
+
+    names: The account, container and object.
+    expires: The object's expiry time, in whole seconds.
+    """
+
+    request: Request
+    names: tuple[str, str, str]
+    place: Place
+    policy_index: int
+    container: ContainerInfo
+    stamp: Timestamp
+    expires: int | None
+    is_replicated: bool
+
+    @property
+    def is_strictly_ordered(self) -> bool:
+        """Whether the proxy chooses the timestamp and must make it reflect the real order of writes."""
+        return self.place.settings.is_strong and not _has_own_timestamp(self.request)
+
+
+class Changes:
+    """Executes object changes. There is one instance per worker."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._shards = ShardRouter(services)
+
+    def carry_out(
+        self, change: Change, comparison: Comparison | None, write: Callable[[Turn], Write]
+    ) -> tuple[Timestamp, Write] | Response:
+        """Calls write() in the required order. Returns the timestamp and the result, or an error response."""
+        request = change.request
+        if comparison is not None:
+            return comparison.carry_out(change.stamp if _has_own_timestamp(request) else None, write)
+        if change.is_strictly_ordered:
+            return self._write_in_order(change, write)
+        return dated(request, self._services.clock, change.stamp, lambda stamp: write(Turn(stamp)))
+
+    def _write_in_order(self, change: Change, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
+        """Retries like write_with_retries(), but ensures that no reader sees this write, then another, then this
+        again."""
+        request, stamp = change.request, change.stamp
+        for _ in range(ATTEMPTS - 1):
+            written = write(Turn(stamp, Order.LAST))
+            retry_at = later(request, stamp, written.votes, self._services.clock.now())
+            if retry_at is None:
+                return stamp, written
+            if is_done_by_quorum(written, request.method):
+                # A majority has the write. The conflicting one may be unacknowledged, and must not appear later.
+                again = self.if_unchanged(change, stamp, retry_at, write)
+                return (retry_at, again) if again is not None and is_success(again.status) else (stamp, written)
+            if not self.is_withdrawn(change, stamp, written):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+            stamp = retry_at
+        return stamp, write(Turn(stamp, Order.LAST))
+
+    def is_withdrawn(self, change: Change, stamp: Timestamp, written: Write) -> bool:
+        """Aborts the write. Returns whether no reader has seen it or will (proxy/consistency/write_abort.py)."""
+        method, unanswered = change.request.method, written.replicas.unanswered
+        done = [reply for reply in written.replies if is_done(method, reply.status)]
+        if not (done or unanswered):
+            return True
+        holders = {reply.device for reply in done_by(written, method)}
+        holders |= {reply.device for reply in written.shared_votes if is_done(method, reply.status)}
+        holders |= {node.id for node in unanswered if node.index is not None}
+        handoffs = {reply.device for reply in done if not reply.is_primary}
+        handoffs |= {node.id for node in unanswered if node.index is None}
+        headers, replicated = self.headers(change), change.is_replicated
+        return is_withdrawn(self._services, change.place, headers, stamp, holders, handoffs, use_replication=replicated)
+
+    def if_unchanged(
+        self, change: Change, seen: Timestamp, stamp: Timestamp, write: Callable[[Turn], Write]
+    ) -> Write | None:
+        """Calls write() with the timestamp `stamp` if a majority has nothing later than `seen`.
+
+        This changes nothing that a reader sees. It supersedes any write between the two timestamps that only a minority
+        has. Returns None if the write was not applied.
+        """
+        promises = Promises(self._services, change.place, self.headers(change), use_replication=change.is_replicated)
+        if promises.ask(stamp, Times(seen, seen, True)) is not Outcome.GIVEN:
+            return None
+        written = write(Turn(stamp, Order.PROMISED))
+        return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
+
+    def comparison(self, change: Change) -> Comparison | None:
+        """Returns the conditional write for the change, or None if it has no condition."""
+        if not is_conditional(change.request):
+            return None
+        headers = self.headers(change)
+        return Comparison(self._services, change.place, change.request, headers, use_replication=change.is_replicated)
+
+    def is_listed(self, change: Change, stamp: Timestamp, write: Write, etag: str = "") -> bool:
+        """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).
+
+        etag: The ETag of the body, if there is one.
+        """
+        services = self._services
+        if not services.settings.is_strong:
+            return True
+        # The ranges may have changed during the write, so the shard is taken from the requests that were sent.
+        shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
+        rows, routing = self._row_place(change, shard)
+        if not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
+            return True
+        headers = [*self.headers(change, Turn(stamp)), *routing, (_CLEANS, "f")]
+        method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
+        return is_brought(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
+
+    def headers(self, change: Change, turn: Turn | None = None) -> Headers:
+        """Returns the headers of the write. `turn` is the attempt, if its timestamp differs from that of the change."""
+        environ = change.request.environ
+        turn = turn or Turn(change.stamp)
+        found = [
+            ("X-Timestamp", turn.stamp.internal),
+            of_policy(change.policy_index),
+            *[item for item in object_headers(environ) if item[0] not in _SET_HERE],
+            *trace_headers(environ),
+            *turn.headers,
+        ]
+        if change.expires is not None:
+            found.append(("X-Delete-At", str(change.expires)))
+        return found
+
+    def plan(self, change: Change, common: Headers, body: bytes = b"", method: str = "") -> RequestPlan:
+        """Returns a plan of one request per replica, each with its update targets. `method` overrides the client's."""
+        place, replicated = change.place, change.is_replicated
+        account, container, obj = change.names
+        shard = self._shards.shard_for(change.request, *change.names) if change.container.is_sharded else None
+        rows, routing = self._row_place(change, shard)
+        common = [*common, *routing]
+        if place.ring.next_part_power is not None:
+            common.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
+        queue = None
+        if change.expires is not None:
+            queue = self._services.expiry_queue.container(change.expires, account, container, obj)
+        method = method or change.request.method
+
+        # The expirer sets this header because it removes the queue entry itself.
+        is_set = _CLEANS in [name for name, _ in common]
+
+        def requests(servers: Servers) -> list[BackendRequest]:
+            cleaners = serving(servers)[: max(_QUEUE_CLEANERS, quorum_size(len(servers)))]
+            found = [
+                [*common, *row] if is_set else [*common, *row, (_CLEANS, "t" if slot in cleaners else "f")]
+                for slot, row in enumerate(_row_headers(rows.ring, rows.partition, tuple(servers), replicated))
+            ]
+            if queue is not None:
+                self._add_queue(found, queue, servers, replicated)
+            return [BackendRequest(method, place.path, headers, body) for headers in found]
+
+        return requests
+
+    def _row_place(self, change: Change, shard: str | None) -> tuple[Place, Headers]:
+        """Returns the database that gets the row and the headers that name it. `shard` is None for the root."""
+        state = (title(SHARDING_STATE), change.container.sharding_state)
+        if shard is None:
+            return self._services.container_place(*change.names[:2]), [state]
+        return self._services.container_place(*shard.split("/")), [state, of_shard(shard)]
+
+    def _add_queue(self, found: list[Headers], queue: str, servers: Servers, replicated: bool) -> None:
+        place = self._services.container_place(self._services.expiry_queue.account, queue)
+        for headers, nodes in zip(found, deal_backwards(place.primaries, servers), strict=True):
+            headers.append((title(QUEUE_CONTAINER), queue))
+            headers += target_headers(QUEUE, place.partition, nodes, use_replication=replicated)
+
+
+@lru_cache(maxsize=1024)
+def _row_headers(ring: Ring, partition: int, servers: tuple[Node | None, ...], replicated: bool) -> list[Headers]:
+    """Returns the container update targets of each server. They are the same for many objects of a container."""
+    return [
+        target_headers(CONTAINER, partition, nodes, use_replication=replicated)
+        for nodes in deal(ring.members(partition), servers)
+    ]
+
+
+def _has_own_timestamp(request: Request) -> bool:
+    """Returns whether an internal client has supplied the timestamp."""
+    return request.header("x-timestamp") is not None

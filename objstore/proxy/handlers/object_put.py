@@ -1,0 +1,231 @@
+"""Transfers the body of an object PUT from the client to every replica. See doc/formats/servers.md.
+
+A body of up to SMALL_PUT_BYTES is read first and sent to each replica together with the request head. A longer body, or
+one of unknown length, is streamed (proxy/write/upload.py).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+
+from objstore.core.errors import WrongBody
+from objstore.core.http.headers import title
+from objstore.core.row_etag import completed
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import BEFORE_COMMIT, UPLOAD_FOOTERS
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import HTML, Response, page
+from objstore.proxy.consistency.conditional_write import TOO_LATE, Comparison, Turn, is_conditional, may_be_stored
+from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.handlers.object_change import NO_BODY, Change, Changes
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Services
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import ATTEMPTS, later
+from objstore.proxy.write.upload import Upload, new_boundary
+from objstore.wire.container_update import ROW_ETAG
+from objstore.wire.object_put import Framing
+from objstore.wire.object_read import CHANGED
+
+SMALL_PUT_BYTES = 65536
+_NO_FOOTERS: Mapping[str, str] = {}
+_ROW_ETAG = title(ROW_ETAG)
+
+
+class ObjectPuts:
+    """Executes object PUTs. There is one instance per worker."""
+
+    def __init__(self, services: Services, deletions: ContainerDeletions, changes: Changes) -> None:
+        self._services = services
+        self._deletions = deletions
+        self._changes = changes
+
+    def put(self, change: Change, length: int | None) -> Response:
+        """Stores the object. `length` is the size of the body, or None if it is unknown."""
+        if length is not None and length <= SMALL_PUT_BYTES:
+            return self._put_small(change, length)
+        return self._put_large(change, length)
+
+    def _put_small(self, change: Change, length: int) -> Response:
+        request = change.request
+        conditional = self._changes.comparison(change)
+        if conditional is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
+            # Check the condition before the client sends a body after 100 Continue, and before a filter changes the
+            # object.
+            refused = conditional.look()
+            if refused is not None:
+                return refused
+        body = request.body.read(length) if length else b""
+        etag = hashlib.md5(body, usedforsecurity=False).hexdigest()
+        try:
+            footers = _footers(request, etag)
+        except WrongBody:
+            return _mismatch(change.stamp)
+        refused = _before_commit(request)
+        if refused is not None:
+            return refused
+        if length:
+            framing, sent = ("Content-Length", str(length)), body
+        else:
+            framing, sent = ("Transfer-Encoding", "chunked"), b"0\r\n\r\n"
+
+        timestamps: list[Timestamp] = []
+
+        def store(attempt: Turn) -> Write:
+            timestamps.append(attempt.stamp)
+            headers = self._changes.headers(change, attempt)
+            if footers:
+                headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
+            # The ETag makes every server verify the body before storing it.
+            headers += [("Etag", etag), framing]
+            return self._services.write_object(
+                change.place,
+                self._changes.plan(change, headers, sent),
+                order=attempt.order,
+                use_replication=change.is_replicated,
+            )
+
+        written = self._changes.carry_out(change, conditional, store)
+        if not isinstance(written, Response):
+            return self._stored(change, *written, etag)
+        if timestamps:
+            self._check_container(change, max(timestamps))
+        return written
+
+    def _put_large(self, change: Change, length: int | None) -> Response:
+        conditional = self._changes.comparison(change)
+        refused = conditional.look() if conditional is not None else None
+        if refused is not None:
+            return refused
+        change, upload = self._opened(change, length)
+        if not upload.is_open:
+            return _refusal(upload.write, change.stamp)
+        try:
+            return self._relayed(change, length, upload, conditional)
+        finally:
+            upload.abandon()
+
+    def _relayed(self, change: Change, length: int | None, upload: Upload, conditional: Comparison | None) -> Response:
+        if not upload.relay(change.request.body, self._services.cluster.limits.max_file_size, length):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        etag = upload.digest.etag
+        try:
+            footers = _footers(change.request, etag)
+        except WrongBody:
+            return _mismatch(change.stamp)
+        refused = _before_commit(change.request)
+        if conditional is None and change.is_strictly_ordered:
+            # Order the PUT after writes made during the upload, which may have been conditional or POSTs.
+            ended = self._services.clock.now()
+            if ended > change.stamp and upload.date(ended):
+                change = change._replace(stamp=ended)
+        attempt = refused or (Turn(change.stamp) if conditional is None else conditional.admit(change.stamp))
+        if isinstance(attempt, Response):
+            return attempt
+        status = upload.finish({**footers, **dict(attempt.headers)}, is_promised=attempt.is_promised)
+        if attempt.is_promised and status in TOO_LATE:
+            # The body is consumed, so only the client can retry.
+            self._check_container(change, change.stamp)
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
+        return self._stored(change, change.stamp, upload.write, etag)
+
+    def _opened(self, change: Change, length: int | None) -> tuple[Change, Upload]:
+        """Opens an upload, retrying with a later timestamp if a replica has a newer write. The upload can fail to
+        open."""
+        services, place = self._services, change.place
+        for attempt in range(1, ATTEMPTS + 1):
+            boundary = new_boundary()
+            upload = services.upload(
+                place,
+                self._changes.plan(change, [*self._changes.headers(change), *Framing(boundary, length).headers()]),
+                boundary,
+                needs_footers=UPLOAD_FOOTERS in change.request.environ,
+                is_strong=is_conditional(change.request),
+                use_replication=change.is_replicated,
+            )
+            replies = [*upload.write.replies, *upload.write.ready_heads]
+            stamp = later(change.request, change.stamp, replies, services.clock.now())
+            if stamp is None or attempt == ATTEMPTS:
+                break
+            upload.abandon()
+            change = change._replace(stamp=stamp)
+        return change, upload
+
+    def _stored(self, change: Change, stamp: Timestamp, write: Write, etag: str) -> Response:
+        """Returns the response to a PUT whose body has been sent with this timestamp."""
+        status = write.status
+        if status == HTTPStatus.CREATED:
+            is_listed = self._changes.is_listed(change, stamp, write, etag)
+            doubt = self._check_container(change, stamp)
+            if doubt is not None or not is_listed:
+                return failure(doubt or HTTPStatus.SERVICE_UNAVAILABLE)
+        elif write.stored or write.replicas.unanswered:
+            self._check_container(change, stamp)
+        return _put_response(status, etag, stamp)
+
+    def _check_container(self, change: Change, stamp: Timestamp) -> int | None:
+        """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
+
+        Later writes are not affected. A failed PUT is rolled back too, because the row of a single copy would revive
+        the container.
+        """
+        account, container, _ = change.names
+        doubt = self._deletions.doubt(change.request, account, container)
+        if doubt == HTTPStatus.NOT_FOUND:
+            change = change._replace(stamp=Timestamp(stamp.ticks + 1))
+            plan = self._changes.plan(change, [*self._changes.headers(change), NO_BODY], method="DELETE")
+            self._services.delete(change.place, plan, use_replication=change.is_replicated)
+        return doubt
+
+
+def _footers(request: Request, etag: str) -> Mapping[str, str]:
+    """Returns the footers that a filter stores with the body.
+
+    Raises WrongBody if the client's Etag header, quoted or not, is not the MD5 of the body.
+    """
+    given = (request.header("etag") or "").strip().strip('"')
+    if given and given != etag:
+        raise WrongBody(given, etag)
+    source = request.environ.get(UPLOAD_FOOTERS)
+    if source is None:
+        return _NO_FOOTERS
+    found: Mapping[str, str] = source.footers()
+    row_etag = found.get(_ROW_ETAG)
+    return found if row_etag is None else {**found, _ROW_ETAG: completed(row_etag, etag)}
+
+
+def _before_commit(request: Request) -> Response | None:
+    """Calls the filters' hook after the body has been received and verified. Returns their error response, if any."""
+    hook: BeforeCommit | None = request.environ.get(BEFORE_COMMIT)
+    return None if hook is None else hook()
+
+
+def _mismatch(stamp: Timestamp) -> Response:
+    return page(HTTPStatus.UNPROCESSABLE_ENTITY, headers={"last-modified": stamp.http_date})
+
+
+def _put_response(status: int, etag: str, stamp: Timestamp) -> Response:
+    times = {"last-modified": stamp.http_date, CHANGED: stamp.internal}
+    if status == HTTPStatus.CREATED:
+        return Response(status, {"content-type": HTML, "etag": etag, **times})
+    if status == HTTPStatus.CONFLICT:
+        # A newer object exists, so this one counts as accepted and overwritten.
+        headers = {**times, **({"etag": etag} if etag else {})}
+        return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", headers)
+    if status == HTTPStatus.UNPROCESSABLE_ENTITY:
+        # The client's body was correct, so it was corrupted between the proxy and the servers.
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+    return failure(status)
+
+
+def _refusal(write: Write, stamp: Timestamp) -> Response:
+    """Returns the response when no body was sent. One replica's failed precondition or newer object decides for all."""
+    statuses = {reply.status for reply in write.replies}
+    if HTTPStatus.PRECONDITION_FAILED in statuses:
+        return page(HTTPStatus.PRECONDITION_FAILED)
+    if HTTPStatus.CONFLICT in statuses:
+        return _put_response(HTTPStatus.CONFLICT, "", stamp)
+    return failure(write.status)

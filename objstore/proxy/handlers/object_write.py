@@ -1,0 +1,221 @@
+"""PUT, POST and DELETE of objects: authorization, validation and execution. See doc/formats/servers.md."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from objstore.authz.check import denial
+from objstore.core.constraints import check_metadata, check_name
+from objstore.core.errors import BadRequest, BodyTooLarge
+from objstore.core.http.headers import is_true, title
+from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath, is_reserved, text_of
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.conditional_write import Turn
+from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.handlers.expiry import delete_at
+from objstore.proxy.handlers.object_acls import mark_container
+from objstore.proxy.handlers.object_change import NO_BODY, Change, Changes
+from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.info_cache import Infos
+from objstore.proxy.object_policy import object_policy
+from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import timestamp_of
+from objstore.proxy.write.update_targets import Headers
+from objstore.runtime.media_types import guess_media_type
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
+
+_RESERVED_EXTRA = 64
+"""The characters by which a reserved name may exceed the limit. A version's name is the object's plus a timestamp."""
+_DEFAULT_TYPE = "application/octet-stream"
+_TEXT = "text/plain"
+_SHOWN_AFTER_POST = tuple(
+    f"x-object-sysmeta-{name}"
+    for name in (
+        "symlink-target", "symlink-target-account", "symlink-target-etag", "symloop-extend", "allow-reserved-names",
+    )
+)  # fmt: skip
+"""The headers that the symlink filter needs from the response to a POST."""
+
+
+class ObjectWrites:
+    def __init__(self, services: Services, infos: Infos, deletions: ContainerDeletions) -> None:
+        self._services = services
+        self._infos = infos
+        self._deletions = deletions
+        self._changes = Changes(services)
+        self._puts = ObjectPuts(services, deletions, self._changes)
+
+    def put(self, request: Request, path: ClientPath) -> Response:
+        authorized = self._authorize(request, path)
+        if isinstance(authorized, Response):
+            return authorized
+        limits = self._services.cluster.limits
+        length = request.content_length
+        if length is None and not request.is_chunked:
+            return Response(HTTPStatus.LENGTH_REQUIRED, {"content-type": _TEXT}, b"Missing Content-Length header.")
+        if length is not None and length > limits.max_file_size:
+            raise BodyTooLarge(limits.max_file_size)
+        name = _names(path)[2]
+        check_name(name, "Object", limits.max_object_name_length + (_RESERVED_EXTRA if is_reserved(name) else 0))
+        check_metadata(request.headers(), "object", limits, request.environ.get(META_VALUE_LENGTH))
+        refused = self._set_content_type(request, path)
+        if refused is not None:
+            return refused
+        return self._puts.put(self._change(request, path, *authorized, may_expire=True), length)
+
+    def post(self, request: Request, path: ClientPath) -> Response:
+        authorized = self._authorize(request, path)
+        if isinstance(authorized, Response):
+            return authorized
+        check_metadata(
+            request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
+        )
+        change = self._change(request, path, *authorized, may_expire=True)
+        opened = []
+        if self._services.settings.allow_open_expired and is_true(request.header("x-open-expired")):
+            opened = [(title(OPEN_EXPIRED), "true")]
+
+        def describe(attempt: Turn) -> Write:
+            plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
+            return self._services.write_object(
+                change.place,
+                plan,
+                ignores_404_after_success=True,
+                order=attempt.order,
+                use_replication=change.is_replicated,
+            )
+
+        written = self._changes.carry_out(change, self._changes.comparison(change), describe)
+        if isinstance(written, Response):
+            return written
+        timestamp, write = written
+        if write.status == HTTPStatus.NOT_FOUND and write.stored:
+            return self._not_found(change, timestamp, write)
+        if write.quorum.is_contested:
+            if self._is_gone(change, opened):
+                return self._not_found(change, timestamp, write)
+            if change.place.settings.is_strong:
+                # The read has repaired the object, so a majority now has it.
+                written = self._changes.carry_out(change._replace(stamp=timestamp), None, describe)
+                if isinstance(written, Response):
+                    return written
+                timestamp, write = written
+        if is_success(write.status) and not self._changes.is_listed(change, timestamp, write):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return write_answer(write, _SHOWN_AFTER_POST)
+
+    def _not_found(self, change: Change, stamp: Timestamp, write: Write) -> Response:
+        """Returns the response to a POST that got 404 although some replicas applied it.
+
+        If those replicas missed the DELETE, the POST would reappear on a later body whose timestamp comes from a slow
+        clock. The DELETE is therefore repeated with a timestamp after the POST. This is never done over a body that is
+        not known to be deleted: one that is newer, or that has merely expired and can still be opened.
+        """
+        if change.is_strictly_ordered and not self._changes.is_withdrawn(change, stamp, write):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
+        deleted = max(timestamp_in(headers, CHANGED) for headers in absent)
+        bodies = [timestamp_in(reply.headers, WRITTEN) for reply in write.replies if is_success(reply.status)]
+        is_missed = all(body.is_set() and body < deleted for body in bodies)
+        if is_missed and change.is_strictly_ordered and not self._services.settings.allow_open_expired:
+            remove = partial(self._remove, change._replace(expires=None))
+            if self._changes.if_unchanged(change, deleted, Timestamp(max(deleted, stamp).ticks + 1), remove) is None:
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return failure(HTTPStatus.NOT_FOUND)
+
+    def _is_gone(self, change: Change, opened: Headers) -> bool:
+        """Returns whether a read of the newest copy finds the object deleted or expired."""
+        place = change.place
+        read = self._services.read_object(
+            place,
+            BackendRequest("HEAD", place.path, [*self._changes.headers(change), *opened]),
+            is_newest=True,
+            is_thorough=True,
+            use_replication=change.is_replicated,
+        )
+        if read.winner is not None:
+            read.winner.discard()
+        return read.status == HTTPStatus.NOT_FOUND
+
+    def delete(self, request: Request, path: ClientPath) -> Response:
+        authorized = self._authorize(request, path)
+        if isinstance(authorized, Response):
+            return authorized
+        change = self._change(request, path, *authorized, may_expire=False)
+        written = self._changes.carry_out(change, self._changes.comparison(change), partial(self._remove, change))
+        if isinstance(written, Response):
+            return written
+        timestamp, write = written
+        if not self._changes.is_listed(change, timestamp, write):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return write_answer(write)
+
+    def _remove(self, change: Change, attempt: Turn) -> Write:
+        plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY], method="DELETE")
+        return self._services.delete(change.place, plan, order=attempt.order, use_replication=change.is_replicated)
+
+    def _authorize(self, request: Request, path: ClientPath) -> tuple[int, ContainerInfo] | Response:
+        """Returns the policy index and the container's info if the client may change the object, or else an error."""
+        account, container, _ = _names(path)
+        if request.method == "PUT":
+            info = self._deletions.settled(request, account, container)
+        else:
+            info = self._infos.container(request.environ, account, container)
+        denied = denial(request, info.write_acl, info)
+        denied = denied or mark_container(self._services, self._infos, request.environ, path, info)
+        if denied is not None:
+            return denied
+        index = object_policy(request.environ, info)
+        if index is None:
+            gone = info.status == HTTPStatus.NOT_FOUND
+            return failure(HTTPStatus.NOT_FOUND if gone else HTTPStatus.SERVICE_UNAVAILABLE)
+        return index, info
+
+    def _change(
+        self, request: Request, path: ClientPath, index: int, container: ContainerInfo, *, may_expire: bool
+    ) -> Change:
+        """Builds the change. Raises BadRequest for an invalid expiry time."""
+        timestamp = timestamp_of(request, self._services.clock)
+        expires = None
+        if may_expire:
+            expires = delete_at(request.header("x-delete-at"), request.header("x-delete-after"), timestamp.seconds)
+            if request.environ.get(NEVER_EXPIRES):
+                expires = None
+        place = self._services.object_place(index, *_names(path))
+        replicated = uses_replication(request.environ)
+        return Change(request, _names(path), place, index, container, timestamp, expires, replicated)
+
+    def _set_content_type(self, request: Request, path: ClientPath) -> Response | None:
+        """Guesses a missing content type from the name, rejects reserved parameters, and appends those of the
+        system."""
+        environ = request.environ
+        given = environ.get("CONTENT_TYPE", "")
+        own = environ.get(CONTENT_TYPE_PARAMETERS, "")
+        if not given or is_true(request.header("x-detect-content-type")):
+            environ["CONTENT_TYPE"] = (guess_media_type(_names(path)[2]) or _DEFAULT_TYPE) + own
+            return None
+        try:
+            text_of(given)
+        except BadRequest:
+            return Response(
+                HTTPStatus.BAD_REQUEST, {"content-type": _TEXT}, b"Please specify a valid UTF-8 content-type"
+            )
+        if any(part.strip().lower().startswith("swift_") for part in given.split(";")[1:]):
+            return page(HTTPStatus.BAD_REQUEST, "Invalid Content-Type, swift_* is not a valid parameter name.")
+        if own:
+            environ["CONTENT_TYPE"] = given + own
+        return None
+
+
+def _names(path: ClientPath) -> tuple[str, str, str]:
+    assert path.account is not None and path.container is not None and path.obj is not None
+    return path.account, path.container, path.obj

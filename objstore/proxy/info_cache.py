@@ -1,0 +1,294 @@
+"""The cache of account and container info: existence, ACLs and storage policy.
+
+Every request needs this info, so the worker that fetches an entry keeps it for the recheck interval. The workers of a
+node see each other's changes at once. An entry is valid only while its name has the generation that was read before the
+fetch (runtime/shared_memory/generations.py), and every PUT, POST and DELETE increments that generation before it starts
+and after it ends.
+
+Changes through other nodes are seen within MACHINE_LIFE_S. With strong consistency, an entry is valid only during its
+lease (wire/consistency/lease.py), and a change is acknowledged only after the leases of all other nodes have expired.
+
+A fetch reads from a quorum of the primaries and uses the newest response. Every acknowledged write has reached one of
+them, so no request sees an ACL that was revoked before it began.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from urllib.parse import unquote
+
+from objstore.core.http.headers import is_true
+from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
+from objstore.core.names import text_of
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.object_policy import object_policy
+from objstore.proxy.read.database_quorum import LevelRead
+from objstore.proxy.read.first_response import Read
+from objstore.proxy.read.object_quorum import AgreedRead, FoundRead
+from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.timestamps import after
+from objstore.proxy.write.update_targets import same_for_all
+from objstore.runtime import green
+from objstore.wire import account_info, container_info
+from objstore.wire.account_update import AccountUpdate
+from objstore.wire.consistency.lease import LEASE_S, seconds_leased
+from objstore.wire.container_change import ABANDONED_S
+from objstore.wire.request import RESERVED_TOO, of_policy
+
+MACHINE_LIFE_S = 5.0
+"""A change made through another node is seen within this time."""
+ABSENT_LIFE_FACTOR = 0.1
+_ENTRIES_AT_MOST = 10_000
+_UNDECIDED_S, _POLL_INTERVAL_S = 5.0, 0.05
+_IS_LINK_TO_VERSION = "x-object-sysmeta-versions-symlink"
+_LINK_TARGET = "x-object-sysmeta-symlink-target"
+_CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    info: AccountInfo | ContainerInfo
+    stamp: int
+    expires_s: float
+
+
+class Infos:
+    """The worker's implementation of InfoService."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._entries: dict[str, _Entry] = {}
+        self._fetching: dict[str, green.Future] = {}
+
+    @property
+    def services(self) -> Services:
+        return self._services
+
+    @property
+    def is_strong(self) -> bool:
+        """Whether accounts and containers are strongly consistent."""
+        return self._services.settings.is_strong
+
+    def account(self, environ: Environ, account: str, *, fresh: bool = False) -> AccountInfo:
+        """Returns the account's info. `fresh` bypasses the cache."""
+        name = f"/{account}"
+        found = None if fresh else self._cached(name)
+        if found is None:
+            life_s = self._services.settings.recheck_account_existence
+            found = self._fetched(name, partial(self._fetch_account, environ, account), life_s, fresh)
+        assert isinstance(found, AccountInfo)
+        return found
+
+    def container(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
+        """Returns the container's info, which is 404 if its account does not exist.
+
+        fresh: Bypasses the cache, whose object and byte counts are soon outdated.
+        """
+        found = self.container_leased(environ, account, container, fresh=fresh)
+        if self._is_undecided(found):
+            found = self._await_decision(environ, account, container)
+        if not account.startswith(self._services.cluster.limits.auto_create_account_prefix):
+            owner = self.account(environ, account)
+            if owner.status in _CACHED:
+                return ContainerInfo(status=HTTPStatus.NOT_FOUND)
+        return found
+
+    def container_leased(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:
+        """Returns the cached info, or else the current info, even if a deletion is undecided. `fresh` bypasses the
+        cache."""
+        name = f"/{account}/{container}"
+        found = None if fresh else self._cached(name)
+        if found is None:
+            life_s = self._services.settings.recheck_container_existence
+            found = self._fetched(name, partial(self.container_now, environ, account, container), life_s, fresh)
+        assert isinstance(found, ContainerInfo)
+        return found
+
+    def container_with_rows(self, environ: Environ, account: str, container: str) -> ContainerInfo:
+        """Returns the current info, counting every object that a majority has."""
+        place = self._services.container_place(account, container)
+        return container_info.decode(*self._head(environ, place, "", with_rows=True))
+
+    def container_now(self, environ: Environ, account: str, container: str) -> ContainerInfo:
+        """Returns the current info, even if a deletion is undecided."""
+        place = self._services.container_place(account, container)
+        return container_info.decode(*self._head(environ, place, ""))
+
+    def container_row(self, environ: Environ, account: str, container: str) -> tuple[int, AccountUpdate | None]:
+        """Returns the container's status and its row for the account. The row is None if it never existed or is
+        unknown."""
+        place = self._services.container_place(account, container)
+        status, headers = self._head(environ, place, "", with_rows=True)
+        if container_info.known_policy(headers) is None:
+            return status, None
+        row = container_info.row(headers)
+        if self._is_undecided(container_info.decode(status, headers)):
+            # Objects that are being rolled back would keep the container in the account's listing.
+            row = row._replace(object_count=0, bytes_used=0)
+        return status, row
+
+    def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        found = self._fetch_object(environ, account, container, obj)
+        if not is_true(found.headers.get(_IS_LINK_TO_VERSION)):
+            return found
+        hidden, _, version = unquote(found.headers.get(_LINK_TARGET, ""), encoding="latin-1").partition("/")
+        return self._fetch_object(environ, account, text_of(hidden), text_of(version))
+
+    @contextmanager
+    def changing(self, account: str, container: str | None = None) -> Iterator[None]:
+        """Wraps a write to an account or container, and invalidates its cached info in all workers of this node."""
+        name = f"/{account}" if container is None else f"/{account}/{container}"
+        # Increment twice: info fetched before the write is outdated, and info fetched during it may be.
+        self._services.generations.bump(name)
+        try:
+            yield
+        finally:
+            self._services.generations.bump(name)
+
+    @staticmethod
+    def await_leases(write: Write) -> None:
+        """Waits after a change until the leases of all other nodes have expired."""
+        left_s = max((seconds_leased(reply.headers) for reply in write.replies), default=0.0)
+        if left_s:
+            green.sleep(left_s)
+
+    def _fetched(
+        self, name: str, fetch: Callable[[], AccountInfo | ContainerInfo], life_s: float, fresh: bool
+    ) -> AccountInfo | ContainerInfo:
+        """Fetches and caches an entry.
+
+        If a fetch is already running, the caller waits for it once and checks the cache again, because all concurrent
+        requests miss when an entry expires.
+        """
+        if not fresh and (fetched := self._fetching.get(name)) is not None:
+            fetched.wait()
+            if (found := self._cached(name)) is not None:
+                return found
+        stamp, fetched_s = self._services.generations.stamp(name), self._services.clock.monotonic()
+        self._fetching[name] = done = green.Future()
+        try:
+            found = fetch()
+            self._keep(name, found, stamp, fetched_s, life_s)
+        finally:
+            if self._fetching.get(name) is done:
+                del self._fetching[name]
+            done.set()
+        return found
+
+    def _cached(self, name: str) -> AccountInfo | ContainerInfo | None:
+        entry = self._entries.get(name)
+        if (
+            entry is None
+            or entry.stamp != self._services.generations.stamp(name)
+            or entry.expires_s < self._services.clock.monotonic()
+        ):
+            return None
+        return entry.info
+
+    def _keep(self, name: str, info: AccountInfo | ContainerInfo, stamp: int, fetched_s: float, life_s: float) -> None:
+        if isinstance(info, ContainerInfo) and (info.is_closed or self._is_undecided(info)):
+            return
+        if not info.exists:
+            # Absence is not cached under strong consistency. While a container PUT waits for leases, another client can
+            # find the container and store an object, which all clients must see from then on.
+            if self.is_strong or info.status not in _CACHED:
+                return
+            life_s *= ABSENT_LIFE_FACTOR
+        most_s = LEASE_S if self.is_strong else MACHINE_LIFE_S
+        if len(self._entries) >= _ENTRIES_AT_MOST:
+            self._entries.pop(next(iter(self._entries)))
+        self._entries.pop(name, None)
+        self._entries[name] = _Entry(info, stamp, fetched_s + min(life_s, most_s))
+
+    def _fetch_account(self, environ: Environ, account: str) -> AccountInfo:
+        place = self._services.account_place(account)
+        status, headers = self._head(environ, place, "?format=json", more=[account_info.FOR_CLIENTS])
+        if status == HTTPStatus.NOT_FOUND and account_info.is_deleted(headers):
+            status = HTTPStatus.GONE
+        return account_info.decode(status, headers)
+
+    def _is_undecided(self, info: ContainerInfo) -> bool:
+        """Returns whether the container was deleted and exists only because of objects that arrived afterwards."""
+        return info.was_deleted and info.exists and self.is_strong
+
+    def _await_decision(self, environ: Environ, account: str, container: str) -> ContainerInfo:
+        """Waits until a deleted container with late objects is either gone or restored.
+
+        Late objects are usually rolled back (see ContainerDeletions). If that has not happened for longer
+        than any write takes, the container is restored permanently. Other requests do not wait for this as they do for
+        a fetch, because one of them may be the request that has to roll back.
+        """
+        services, place = self._services, self._services.container_place(account, container)
+        give_up_s = green.monotonic() + _UNDECIDED_S
+        while True:
+            green.sleep(_POLL_INTERVAL_S)
+            status, headers = self._head(environ, place, "")
+            info = container_info.decode(status, headers)
+            if not self._is_undecided(info):
+                return info
+            if green.monotonic() > give_up_s:
+                break
+        deleted_at, now = container_info.deleted_at(headers), services.clock.now()
+        if abs(now.seconds - deleted_at.seconds) < ABANDONED_S:
+            return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE)
+        stamp = after(deleted_at, now)
+        common = [("Host", "localhost"), ("X-Timestamp", stamp.internal), *trace_headers(environ)]
+        request = BackendRequest("POST", place.path, [*common, ("Content-Length", "0")])
+        services.write(place, same_for_all(request), use_replication=uses_replication(environ))
+        return self.container_now(environ, account, container)
+
+    def _fetch_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        index = object_policy(environ, self.container(environ, account, container))
+        if index is None:
+            return ObjectInfo(HTTPStatus.NOT_FOUND)
+        place = self._services.object_place(index, account, container, obj)
+        return ObjectInfo(*self._head(environ, place, "", policy_index=index))
+
+    def _head(
+        self,
+        environ: Environ,
+        place: Place,
+        query: str,
+        *,
+        policy_index: int | None = None,
+        with_rows: bool = False,
+        more: Sequence[tuple[str, str]] = (),
+    ) -> tuple[int, Mapping[str, str]]:
+        """Sends a HEAD and returns its status and headers.
+
+        policy_index: The storage policy, if the request is for an object.
+        with_rows: See Services.read_database.
+        more: Additional request headers.
+        """
+        services = self._services
+        headers = [
+            ("Host", environ.get("HTTP_HOST", "localhost")),
+            RESERVED_TOO,
+            *more,
+            ("X-Timestamp", services.clock.now().internal),
+            *trace_headers(environ),
+        ]
+        replicated = uses_replication(environ)
+        read: Read | AgreedRead | FoundRead | LevelRead
+        if policy_index is not None:
+            headers.append(of_policy(policy_index))
+            request = BackendRequest("HEAD", place.path + query, headers)
+            read = services.read_object(place, request, use_replication=replicated)
+        else:
+            request = BackendRequest("HEAD", place.path + query, [*headers, *services.holder_headers])
+            required = services.read_quorum(place)
+            read = services.read_database(
+                place, request, with_rows=with_rows, answers_required=required, use_replication=replicated
+            )
+        if read.winner is None:
+            return read.status, read.heads.get(read.status, {})
+        assert read.winner.head is not None
+        read.winner.discard()
+        return read.winner.head.status, read.winner.head.headers

@@ -1,0 +1,103 @@
+"""Rejects, with 501, requests that need a filter which is missing from the pipeline.
+
+The proxy does not implement these features and would treat such a request as a plain one: it would store an archive as
+an object, store a quota without enforcing it, or ignore the signature of a temporary URL. The proxy learns its filters
+once, while the pipeline is built (node/assembly.py). A proxy that is not given this list, as in a daemon, rejects
+nothing. Mandatory filters (MANDATORY in middleware/pipeline.py) need no entry here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from urllib.parse import parse_qsl
+
+from objstore.core.http.headers import header_name, title
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.response import Response, page
+
+Sign = Callable[[Environ], str]
+"""Returns the part of a request that uses a feature, worded for the client, or "" if the request does not use it."""
+_CHANGES = frozenset({"PUT", "POST"})
+
+
+@dataclass(frozen=True, slots=True)
+class Meaning:
+    """A feature. `sign` detects its use, and `filters` are the entry points of which any one implements it."""
+
+    sign: Sign
+    filters: tuple[str, ...]
+
+
+def _query(name: str, methods: frozenset[str] | None = None) -> Sign:
+    def sign(environ: Environ) -> str:
+        if methods is not None and environ["REQUEST_METHOD"] not in methods:
+            return ""
+        parameters = parse_qsl(environ.get("QUERY_STRING", ""), keep_blank_values=True)
+        return f"?{name}" if any(key == name for key, _ in parameters) else ""
+
+    return sign
+
+
+def _setting(prefix: str) -> Sign:
+    """Detects a header of a PUT or POST that sets a value. An empty header removes a setting, which needs no filter."""
+
+    def sign(environ: Environ) -> str:
+        if environ["REQUEST_METHOD"] not in _CHANGES:
+            return ""
+        found = (key for key, value in environ.items() if key.startswith(prefix) and value)
+        return next((title(header_name(key)) for key in found), "")
+
+    return sign
+
+
+def _header(key: str) -> Sign:
+    def sign(environ: Environ) -> str:
+        return title(header_name(key)) if environ.get(key) else ""
+
+    return sign
+
+
+def _form(environ: Environ) -> str:
+    kind = environ.get("CONTENT_TYPE", "").lower()
+    is_form = environ["REQUEST_METHOD"] == "POST" and kind.startswith("multipart/form-data") and "boundary" in kind
+    return "multipart/form-data" if is_form else ""
+
+
+MEANINGS = (
+    Meaning(_query("extract-archive", frozenset({"PUT"})), ("bulk",)),
+    Meaning(_query("bulk-delete", frozenset({"POST", "DELETE"})), ("bulk",)),
+    Meaning(_query("temp_url_sig"), ("tempurl",)),
+    Meaning(_query("temp_url_expires"), ("tempurl",)),
+    Meaning(_setting("HTTP_X_ACCOUNT_META_TEMP_URL_KEY"), ("tempurl", "formpost")),
+    Meaning(_setting("HTTP_X_CONTAINER_META_TEMP_URL_KEY"), ("tempurl", "formpost")),
+    Meaning(_form, ("formpost",)),
+    Meaning(_setting("HTTP_X_CONTAINER_META_QUOTA_"), ("container_quotas",)),
+    Meaning(_setting("HTTP_X_ACCOUNT_META_QUOTA_"), ("account_quotas",)),
+    Meaning(_setting("HTTP_X_ACCOUNT_QUOTA_"), ("account_quotas",)),
+    Meaning(_setting("HTTP_X_CONTAINER_META_WEB_"), ("staticweb",)),
+    Meaning(_header("HTTP_X_WEB_MODE"), ("staticweb",)),
+    Meaning(_setting("HTTP_X_CONTAINER_SYNC_TO"), ("container_sync",)),
+    Meaning(_header("HTTP_X_CONTAINER_SYNC_AUTH"), ("container_sync",)),
+    Meaning(_setting("HTTP_X_ACCOUNT_RFC_COMPLIANT_ETAGS"), ("etag_quoter",)),
+    Meaning(_setting("HTTP_X_CONTAINER_RFC_COMPLIANT_ETAGS"), ("etag_quoter",)),
+    Meaning(_setting("HTTP_X_ACCOUNT_ACCESS_CONTROL"), ("tempauth", "ldapauth")),
+)
+
+
+class Unserved:
+    """The features that no filter of a pipeline implements."""
+
+    def __init__(self, filters: Iterable[str]) -> None:
+        present = frozenset(filters)
+        self._missing = [feature for feature in MEANINGS if present.isdisjoint(feature.filters)]
+
+    def refusal(self, environ: Environ) -> Response | None:
+        for feature in self._missing:
+            seen = feature.sign(environ)
+            if seen:
+                names = " or ".join(feature.filters)
+                why = f"{seen} is not supported: this proxy runs without {names}. Nothing was changed."
+                return page(HTTPStatus.NOT_IMPLEMENTED, why)
+        return None

@@ -1,0 +1,1 @@
+"""Replica selection: the order in which the proxy tries replicas, and error limiting of those that fail."""

@@ -1,0 +1,54 @@
+"""Logs the failures of storage servers and counts them for error limiting. There is one log per worker."""
+
+from __future__ import annotations
+
+import logging
+
+from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
+from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
+from objstore.proxy.nodes.error_limit import ErrorLimiter
+from objstore.ring.model import Node
+from objstore.runtime.net.listen import shown
+
+
+class FaultLog:
+    def __init__(self, errors: ErrorLimiter, logger: logging.Logger) -> None:
+        self._errors = errors
+        self._logger = logger
+
+    def failed(self, node: Node, error: PeerError) -> None:
+        """Records a failed connection or a timeout."""
+        self._logger.warning("backend request failed: device=%s reason=%r", _where(node), str(error))
+        if self._errors.record(node):
+            self._logger.error("drive is error-limited after too many errors: device=%s", _where(node))
+        if isinstance(error, (PeerTimedOut, ConnectTimedOut)):
+            self.silent(node)
+
+    def silent(self, node: Node) -> None:
+        """Records that a server was slow enough to trigger a hedged request. This is not an error yet."""
+        if self._errors.note_timeout(node):
+            self._logger.warning("server is unresponsive and is skipped until it responds: device=%s", _where(node))
+
+    def is_silent(self, node: Node) -> bool:
+        """Returns whether the server was reported to silent() and has not responded to the probe since."""
+        return self._errors.has_timed_out(node)
+
+    def refused(self, node: Node, status: int) -> None:
+        """Records a 5xx response.
+
+        507 means that the drive is missing or full, so it is error-limited at once. 529 means that the server is
+        healthy but overloaded; the server logs that itself, and it does not count as an error.
+        """
+        if status == TOO_MANY_BACKEND_REQUESTS:
+            return
+        self._logger.warning("backend returned an error: device=%s status=%d", _where(node), status)
+        if status == HTTPStatus.INSUFFICIENT_STORAGE:
+            limited = self._errors.suppress(node)
+        else:
+            limited = self._errors.record(node)
+        if limited:
+            self._logger.error("drive is error-limited: device=%s status=%d", _where(node), status)
+
+
+def _where(node: Node) -> str:
+    return f"{shown(node.address)}/{node.name}"

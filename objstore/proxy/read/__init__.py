@@ -1,0 +1,1 @@
+"""Reads from replicas: first-response reads, quorum reads with read repair, and resumable object bodies."""

@@ -1,0 +1,132 @@
+"""Quorum reads of accounts and containers, with read repair.
+
+One database replica is not newer or older than another: each can have rows that the other lacks. The proxy sends the
+request to one primary, and as many others as complete a majority report a digest of their content
+(wire/consistency/times.py). If the digests match, the first primary's response is complete. Otherwise the others push
+their rows to it, as replication does, and the proxy sends the request again. The response then includes everything that
+was acknowledged before the read began. Concurrent changes may or may not be included.
+
+A stale primary may have lost what it acknowledged (consistency/sync_state.py), so it is treated as if it had not
+responded. The exception is that all members have responded, because all surviving data is then known.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from objstore.consistency.in_sync_replicas import Voters
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import Exchange
+from objstore.proxy.read.primary_calls import PrimaryCalls
+from objstore.wire.consistency.times import DIGEST, NO_DATABASE, Digest
+
+
+class LevelRead:
+    """One quorum read of a database.
+
+    Call run() once. The result is then `winner`, or else `status` and `heads`, as in FirstResponseRead. `is_unknown` is
+    true if a server returns no digest, in which case a quorum read is no better than any other.
+    """
+
+    def __init__(self, calls: PrimaryCalls, *, with_rows: bool) -> None:
+        """With with_rows, the listed rows must match too; otherwise only the existence and metadata must."""
+        self._calls = calls
+        self._with_rows = with_rows
+        self._digests: dict[int, Digest] = {}
+        self.voters = Voters(calls.seats)
+        self._needed = calls.seats.majority
+        self._first: Exchange | None = None
+        self.winner: Exchange | None = None
+        self.heads: dict[int, dict[str, str]] = {}
+        self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
+        self.is_unknown = False
+
+    def run(self) -> None:
+        calls = self._calls
+        needed = self._needed
+        calls.ask_next(calls.request)
+        for _ in range(needed - 1):
+            calls.ask_next(calls.how_new)
+        try:
+            self._collect_responses()
+            if self._first is not None and not self.is_unknown and self._is_majority(self._counted()):
+                self._repair_and_respond(self._first)
+        finally:
+            if self._first is not None and self.winner is None:
+                calls.let_go(self._first)
+            calls.close()
+
+    def _counted(self) -> Mapping[int, Digest]:
+        """Returns the digests of the in-sync replicas, or of all if those are no majority and all have responded."""
+        voters = self.voters.indexes
+        if not self._is_majority(voters) and len(self._digests) == len(self._calls.nodes):
+            return self._digests
+        return {primary: digest for primary, digest in self._digests.items() if primary in voters}
+
+    def _is_majority(self, counted: Collection[int]) -> bool:
+        return self._calls.seats.is_majority(counted, counted)
+
+    def _collect_responses(self) -> None:
+        """Collects responses until a majority has reported digests and one replica has served the request.
+
+        If none of them has the database, all members are queried, because the ring may just have moved it.
+        """
+        calls = self._calls
+        while not self.is_unknown:
+            for exchange in calls.wait():
+                self._record(exchange)
+            counted = self._counted()
+            is_enough = self._is_majority(counted) and self._first is not None
+            if is_enough and any(digest != NO_DATABASE for digest in counted.values()):
+                return
+            if not calls.active and not calls.ask_next(calls.how_new if self._first else calls.request):
+                if self._first is not None or not self._resend_request():
+                    return
+
+    def _record(self, exchange: Exchange) -> None:
+        calls, primary = self._calls, exchange.node.index or 0
+        if calls.is_unknown(exchange):
+            self.is_unknown = True
+        elif not calls.is_answered(exchange):
+            self._digests.pop(primary, None)
+            self.voters.lose(exchange.node)
+        else:
+            assert exchange.head is not None
+            digest = Digest.parse(exchange.head.headers.get(DIGEST))
+            self.is_unknown = self.is_unknown or digest is None
+            self._digests[primary] = digest or NO_DATABASE
+            self.voters.record(exchange.node, exchange.head.headers)
+            if exchange.request is calls.request and self._first is None:
+                self._first = exchange
+            else:
+                calls.let_go(exchange)
+
+    def _resend_request(self) -> bool:
+        """Sends the request to a replica that has reported its digest, after the first choice has failed."""
+        calls = self._calls
+        return any(calls.ask(calls.nodes[primary], calls.request) for primary in self._digests)
+
+    def _repair_and_respond(self, first: Exchange) -> None:
+        calls, counted = self._calls, self._counted()
+        queried = first.node.index or 0
+        primary = queried if queried in counted else next(iter(counted))
+        own, was_in_sync = counted[primary], primary in self.voters.indexes
+        others = [each for each, digest in counted.items() if not own.has_all_of(digest, self._with_rows)]
+        if others or primary != queried:
+            calls.let_go(first)
+            self._first = None
+            if not all(calls.spread(other, [primary]) for other in others):
+                return
+            if not calls.ask(calls.nodes[primary], calls.request):
+                return
+            while calls.active and self._first is None:
+                for exchange in calls.wait():
+                    self._record(exchange)
+            if self._first is None or (was_in_sync and primary not in self.voters.indexes):
+                return  # The replica has failed, or has just become stale.
+            first = self._first
+        assert first.head is not None
+        self.status = first.head.status
+        self.heads[self.status] = first.head.headers
+        if self.status != HTTPStatus.NOT_FOUND:
+            self.winner = first

@@ -1,0 +1,200 @@
+"""Concurrent requests to the members of a partition, for operations that need responses from a majority.
+
+The members are queried in read order, once each, until the caller has enough responses. The caller can then send
+further requests to any of them. After `concurrency_s` without a response, a hedged request goes to the next member; if
+none is left, the slow member gets the whole of `answer_s`. The caller interprets the responses (object_quorum.py,
+database_quorum.py and the modules of proxy/consistency/).
+"""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from objstore.consistency.joint_quorum import seats_of
+from objstore.core.http.headers import title
+from objstore.http.client.api import PeerTimedOut, ResponseHead
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
+from objstore.proxy.nodes.fault_log import FaultLog
+from objstore.proxy.nodes.order import Timings
+from objstore.proxy.read.first_response import ReadTimes
+from objstore.ring.model import Node
+from objstore.runtime import green
+from objstore.runtime.clock import Clock
+from objstore.wire.consistency.lease import HOLDER
+from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
+from objstore.wire.request import POLICY_INDEX, TRANSACTION
+
+RETRY_S = 600.0
+"""How long a server that does not support TIMES gets a HEAD instead."""
+_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(HOLDER))
+_UNRESPONSIVE_FACTOR = 4
+
+
+class PlainPeers:
+    """The servers that do not support TIMES. There is one instance per worker."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._until: dict[tuple[str, int], float] = {}
+
+    def add(self, node: Node) -> None:
+        self._until[node.address] = self._clock.monotonic() + RETRY_S
+
+    def __contains__(self, node: Node) -> bool:
+        return bool(self._until) and self._until.get(node.address, 0.0) > self._clock.monotonic()
+
+
+@dataclass(frozen=True, slots=True)
+class Means:
+    """The dependencies that all such calls of a worker share. timings is None if response times are not recorded."""
+
+    caller: Caller
+    faults: FaultLog
+    plain: PlainPeers
+    timings: Timings | None = None
+
+
+class PrimaryCalls:
+    """The requests of one operation. `request` is the client's; `how_new` is the TIMES request to the other members."""
+
+    def __init__(
+        self, means: Means, times: ReadTimes, request: BackendRequest, primaries: Sequence[Node], use_replication: bool
+    ) -> None:
+        """Takes as `primaries` all members of the partition, in the order in which to query them."""
+        self._context = means
+        self._times = times
+        self._use_replication = use_replication
+        self.request = request
+        kept = [item for item in request.headers if item[0] in _KEPT]
+        self.how_new = BackendRequest(TIMES, request.path.partition("?")[0], [("Host", "localhost"), *kept])
+        self.nodes = {node.index or 0: node for node in primaries}
+        self.seats = seats_of(primaries)
+        self._waiting = deque(primaries)
+        self.active: list[Exchange] = []
+
+    def ask_next(self, request: BackendRequest) -> bool:
+        """Sends the request to the next reachable member. Returns False if none is left."""
+        while self._waiting:
+            if self.ask(self._waiting.popleft(), request):
+                return True
+        return False
+
+    def ask_all(self, request: BackendRequest) -> None:
+        while self._waiting:
+            self.ask(self._waiting.popleft(), request)
+
+    def ask(self, node: Node, request: BackendRequest) -> bool:
+        if request.method == TIMES and node in self._context.plain:
+            request = request._replace(method="HEAD")
+        exchange = self._context.caller.start(node, request, use_replication=self._use_replication)
+        if exchange.failure is None:
+            self.active.append(exchange)
+            return True
+        self._context.faults.failed(node, exchange.failure)
+        return False
+
+    def wait(self, until_s: float = math.inf) -> list[Exchange]:
+        """Waits for exchanges to complete or fail, and returns them; they are no longer active.
+
+        Returns [] if no exchange is active, if `until_s` has passed, or after it has hedged or timed out a slow
+        request.
+        """
+        if not self.active:
+            return []
+        completed = wait_for_some(self.active, min(until_s, self._deadline_s()))
+        for exchange in completed:
+            self.active.remove(exchange)
+            if exchange.head is not None and self._context.timings is not None:
+                self._context.timings.record(exchange.node, green.monotonic() - exchange.started_s)
+        if not completed:
+            self._hedge_or_time_out()
+        return completed
+
+    def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[Node, ResponseHead]]:
+        """Waits as wait() does and returns the members with their heads, without bodies, failures and 5xx responses."""
+        heads = []
+        for exchange in self.wait(until_s):
+            if not self.is_unknown(exchange):
+                if not self.is_answered(exchange):
+                    continue
+                self.let_go(exchange)
+            assert exchange.head is not None
+            heads.append((exchange.node, exchange.head))
+        return heads
+
+    def is_answered(self, exchange: Exchange) -> bool:
+        """Returns False for a failure or a 5xx response, and counts that against the replica."""
+        if exchange.head is None:
+            assert exchange.failure is not None
+            self._context.faults.failed(exchange.node, exchange.failure)
+            return False
+        if exchange.head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._context.faults.refused(exchange.node, exchange.head.status)
+            self.let_go(exchange)
+            return False
+        return True
+
+    def is_unknown(self, exchange: Exchange) -> bool:
+        """Returns whether the server has rejected TIMES as unsupported, and remembers it if so."""
+        head = exchange.head
+        if exchange.request.method != TIMES or head is None or head.status != HTTPStatus.METHOD_NOT_ALLOWED:
+            return False
+        self._context.plain.add(exchange.node)
+        self.let_go(exchange)
+        return True
+
+    def spread(self, holder: int, lacking: Sequence[int]) -> list[int]:
+        """Has one member push its data to others. Returns the members that now have the data."""
+        return self.spread_from(self.nodes[holder], lacking)
+
+    def spread_from(self, holder: Node, lacking: Sequence[int]) -> list[int]:
+        """Has any replica, even a handoff, push its data to these members. Returns those that now have the data."""
+        ids = {self.nodes[primary].id: primary for primary in lacking}
+        headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
+        request = self.how_new._replace(method=SPREAD, headers=headers)
+        exchange = self._context.caller.start(holder, request, use_replication=self._use_replication)
+        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + self._times.answer_s):
+            exchange.fail(PeerTimedOut(f"no response to {SPREAD}"))
+        if not self.is_answered(exchange):
+            return []
+        assert exchange.head is not None
+        repaired = [ids[each] for each in devices_in(exchange.head.headers.get(TO)) if each in ids]
+        self.let_go(exchange)
+        return repaired
+
+    def close(self) -> None:
+        for exchange in self.active:
+            exchange.discard()
+        self.active.clear()
+
+    def let_go(self, exchange: Exchange) -> None:
+        exchange.let_go(self._times.straggler_s)
+
+    def _deadline_s(self) -> float:
+        if self._waiting and self._times.concurrency_s is not None:
+            return green.monotonic() + self._times.concurrency_s
+        return min(exchange.started_s + self._timeout_s(exchange) for exchange in self.active)
+
+    def _timeout_s(self, exchange: Exchange) -> float:
+        """Returns the timeout of an exchange. It is shorter for a server that is known to be unresponsive."""
+        concurrency_s = self._times.concurrency_s
+        if concurrency_s is not None and self._context.faults.is_silent(exchange.node):
+            return min(_UNRESPONSIVE_FACTOR * concurrency_s, self._times.answer_s)
+        return self._times.answer_s
+
+    def _hedge_or_time_out(self) -> None:
+        if self._waiting and self._times.concurrency_s is not None:
+            for exchange in self.active:
+                self._context.faults.silent(exchange.node)
+            self.ask_next(self.how_new)
+            return
+        now_s = green.monotonic()
+        for exchange in list(self.active):
+            if exchange.started_s + self._timeout_s(exchange) <= now_s:
+                self.active.remove(exchange)
+                exchange.fail(PeerTimedOut(f"no response to {exchange.request.method}"))
+                self._context.faults.failed(exchange.node, exchange.failure or PeerTimedOut("no response"))

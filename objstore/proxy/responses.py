@@ -1,0 +1,38 @@
+"""Builds the client's response from the responses of the replicas."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import HTML, Response, page
+from objstore.proxy.write.replicated_write import Write
+
+_WITHOUT_BODY = frozenset({HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.NO_CONTENT})
+_UNAVAILABLE = "The service is currently unavailable; please try again in a moment."
+
+
+def write_answer(write: Write, shown: Iterable[str] = ()) -> Response:
+    """Returns the response to a write, with the body and the `shown` headers of a replica that returned its status."""
+    status = write.status
+    reply = write.reply_for(status)
+    headers = {name: reply.headers[name] for name in shown if name in reply.headers} if reply else {}
+    if status in _WITHOUT_BODY:
+        return Response(status, {"content-type": HTML, **headers})
+    if reply is not None and reply.headers.get("content-type", "").startswith("text/"):
+        # Pass on the server's message: only the server knows the merged metadata that it rejects.
+        if reply.body and status == HTTPStatus.BAD_REQUEST:
+            return page(status, reply.body.decode("utf-8", "replace"), headers)
+    return failure(status, headers)
+
+
+def failure(status: int, headers: dict[str, str] | None = None) -> Response:
+    return page(status, _UNAVAILABLE if status == HTTPStatus.SERVICE_UNAVAILABLE else "", headers)
+
+
+def headless(response: Response) -> Response:
+    """Removes the body from an error response to a HEAD."""
+    if isinstance(response.body, bytes) and response.status >= HTTPStatus.BAD_REQUEST:
+        response.body = b""
+        response.headers["content-length"] = "0"
+    return response

@@ -1,0 +1,349 @@
+"""One write of an account, a container or an object, sent to all replicas at once.
+
+One green thread drives all requests and never blocks on a single server. It first connects to all replicas, so that
+update targets can be assigned to servers that are reachable (update_targets.py). Responses then move each slot through
+the states of states.py until the outcome is known. The timeouts are:
+
+    lend_s         the time without a response after which a handoff also gets the request
+    answer_s       the total wait while there is no quorum
+    post_quorum_s  the wait for the rest after a quorum has responded, since a write on all replicas needs no repair;
+                   it applies again to the handoffs that then replace unresponsive replicas
+
+Error-limited replicas are tried only if the quorum needs them. If the primaries have no record of an object that a POST
+refers to, the handoffs are tried as in a read, because they may hold its only copies (consistency/write_quorum.py).
+
+The source of a moving replica gets the write as well. With strong consistency, its response and the destination's count
+as one (consistency/joint_quorum.py); otherwise it counts like a handoff of the destination.
+
+run() sends a small request whole. For a streamed body (upload.py), open() finds the servers that accept it, and
+finish() collects their responses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.joint_quorum import Seats
+from objstore.consistency.write_quorum import WriteQuorum
+from objstore.core.http.headers import LATER
+from objstore.http.client.api import PeerBroken, ResponseHead
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import Caller, Exchange
+from objstore.proxy.nodes.fault_log import FaultLog
+from objstore.proxy.nodes.order import Writing
+from objstore.proxy.write.slots import Replicas
+from objstore.proxy.write.states import (
+    DECIDED,
+    LENDS,
+    SERVED,
+    WITH_NODE,
+    Event,
+    Standing,
+    State,
+    standing,
+    standing_before_body,
+)
+from objstore.proxy.write.target_takeover import repeated, taken_over
+from objstore.proxy.write.update_targets import RequestPlan
+from objstore.ring.model import Node
+from objstore.runtime import green
+from objstore.wire.consistency.times import VOTE
+from objstore.wire.object_put import Offers
+
+FINAL_PATIENCE_S = 60.0
+"""The wait for final responses while there is no quorum. The body cannot be resent, and its fsync may be slow."""
+
+
+class WriteTimes(NamedTuple):
+    """The timeouts of a write, in seconds; see the module's docstring."""
+
+    answer_s: float
+    lend_s: float
+    post_quorum_s: float
+
+
+class WriteReply(NamedTuple):
+    """A replica's response, with its body. device is the ID of its drive."""
+
+    slot: int
+    status: int
+    headers: dict[str, str]
+    body: bytes
+    is_primary: bool = True
+    device: int = -1
+
+
+class Write:
+    """One write. Call run(), or open(), begin_body() and finish(); the result is in `status` and `replies`."""
+
+    def __init__(
+        self,
+        caller: Caller,
+        faults: FaultLog,
+        times: WriteTimes,
+        plan: RequestPlan,
+        replica_count: int,
+        *,
+        use_replication: bool = False,
+        seats: Seats | None = None,
+        **rules: bool,
+    ) -> None:
+        """Takes `seats` if a replica moves, and the `rules` of WriteQuorum."""
+        self.seats = seats
+        self.times = times
+        self.quorum = WriteQuorum(replica_count, **rules)
+        self.replicas = Replicas(caller, faults, plan, replica_count, use_replication=use_replication)
+        self.replies: list[WriteReply] = []
+        """The final responses, except 5xx."""
+        self.ready_heads: list[WriteReply] = []
+        """The 100 Continue responses."""
+        self.stored: dict[int, Node] = {}
+        """The replicas that have applied the write, by slot."""
+        self._ready: dict[int, Exchange] = {}
+        self._in_sync = Voters(seats)
+        self._counted_slots: dict[int, int] = {}
+        """Maps each counted member's index to its slot in this write."""
+        self._pair: dict[int, WriteReply] = {}
+        """The responses of the members of the shared slot, by index."""
+        self._representative: WriteReply | None = None
+        """The response that represents the shared slot."""
+        self._needs_footers = self._can_be_retried = False
+        self._has_tried_handoffs = False
+
+    @property
+    def status(self) -> int:
+        """The status for the client. It is 503 if a POST that most replicas rejected may still be applied by
+        another."""
+        is_open = self.quorum.needs_all and self.replicas.unanswered
+        return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
+
+    @property
+    def votes(self) -> Sequence[WriteReply]:
+        """The responses as strong consistency counts them: a stale primary appears as a handoff."""
+        if self._pair:
+            return [reply._replace(is_primary=self._is_counted(reply)) for reply in self.replies]
+        if len(self._counted_slots) == self.replicas.count:
+            return self.replies
+        slots = self._counted_slots.values()
+        return [reply if reply.slot in slots else reply._replace(is_primary=False) for reply in self.replies]
+
+    @property
+    def shared_votes(self) -> Sequence[WriteReply]:
+        """The responses of the in-sync members of the shared slot, whichever of them represents it in `votes`."""
+        return [reply for reply in self._pair.values() if VOTE not in reply.headers]
+
+    def _is_counted(self, reply: WriteReply) -> bool:
+        if any(reply is each for each in self._pair.values()):
+            assert self.seats is not None
+            return reply is self._representative and self.seats.shared in self._counted_slots
+        return reply.is_primary and reply.slot in self._counted_slots.values()
+
+    def reply_for(self, status: int) -> WriteReply | None:
+        """Returns the first response with this status, whose headers and body the client gets."""
+        return next((reply for reply in self.replies if reply.status == status), None)
+
+    def run(self, whom: Writing, *, can_be_dated_again: bool = False) -> int:
+        """Sends the write and returns its status.
+
+        can_be_dated_again: The write will be retried with a new timestamp after a conflict. It is then not sent to
+        replicas that are unlikely to respond, because it could not be aborted without their response.
+        """
+        self._can_be_retried = can_be_dated_again
+        self.replicas.start(whom)
+        self._gather(self._progress, self.times.answer_s)
+        self.replicas.give_up("no response")
+        if len(self.stored) < self.replicas.count or self.seats is not None:
+            self.pass_rows_on(self.served(), [slot for slot in self.stored if slot < self.replicas.count])
+        return self.status
+
+    def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
+        """Sends the request heads, and returns True if a quorum is waiting for the body.
+
+        Otherwise all requests are abandoned, and `quorum` and `replies` give the reason. With needs_footers, a server
+        that does not accept footers counts as failed.
+        """
+        self._needs_footers = needs_footers
+        self.replicas.start(whom, interim=True)
+        self._gather(self._progress_before_body, self.times.answer_s)
+        found = self._progress_before_body()
+        # A rejection ends the wait early, so the servers that have not responded are not at fault.
+        self.replicas.give_up("" if found is Standing.OVER else "no 100 Continue")
+        if found is not Standing.DONE:
+            self.abandon()
+        return found is Standing.DONE
+
+    def abandon(self) -> None:
+        """Closes the connections of the servers that are waiting for the body."""
+        for exchange in self._ready.values():
+            exchange.discard()
+        self._ready.clear()
+
+    def begin_body(self) -> list[Exchange]:
+        """Returns the exchanges that get the body. No replica can be replaced after this."""
+        for slot in range(self.replicas.count):
+            self.replicas.happened(slot, Event.BODY)
+        ready = list(self._ready.values())
+        self._ready.clear()
+        return ready
+
+    def finish(self, exchanges: Sequence[Exchange]) -> None:
+        """Waits for the final responses of the servers that have received the whole body."""
+        for exchange in exchanges:
+            exchange.connection.mark_request_whole()
+            exchange.expect_final()
+        self.replicas.active = list(exchanges)
+        self._gather(self._progress, max(self.times.answer_s, FINAL_PATIENCE_S))
+        self.replicas.give_up("no final response")
+
+    def served(self) -> set[int]:
+        """Returns the slots whose rows will be sent.
+
+        An unresponsive server sends its rows when it resumes. This does not hold for a promised write, which it will
+        then reject as too late.
+        """
+        return self.replicas.in_states(*((State.STORED,) if self.quorum.is_promised else WITH_NODE))
+
+    def pass_rows_on(self, served: set[int], takers: Sequence[int], etag: str = "") -> None:
+        """Has the first of `takers`, which stored the write, send the rows of failed slots that had no replacement."""
+        requests = self.replicas.requests
+        for slot, footers in taken_over(requests, served, takers[:1]).items():
+            request = requests[slot]
+            etag = etag or next((value for name, value in request.headers if name == "Etag"), "")
+            if request.method == "DELETE" or (request.method == "PUT" and etag):
+                self.replicas.tell(self.stored[slot], repeated(request, footers, etag), self.times.lend_s)
+
+    def _progress(self) -> Standing:
+        return standing(
+            self.quorum, (_slot_of(exchange) for exchange in self.replicas.active if self._counts(exchange))
+        )
+
+    def _progress_before_body(self) -> Standing:
+        counted = [exchange for exchange in self._ready.values() if self._counts(exchange)]
+        if self.seats is not None and self.quorum.is_strong:
+            in_pair = sum(exchange.node.index in self.seats.pair for exchange in counted)
+            ready = len(counted) - in_pair + (in_pair == 2)
+        else:
+            ready = len(set(map(_slot_of, counted)))
+        return standing_before_body(self.quorum.quorum, ready, [reply.status for reply in self.replies])
+
+    def _counts(self, exchange: Exchange) -> bool:
+        is_primary = exchange.node.index is not None
+        return _slot_of(exchange) < self.replicas.count and (is_primary or not self.quorum.is_strong)
+
+    def _gather(self, progress: Callable[[], Standing], answer_s: float) -> None:
+        """Processes responses until there is nothing left to wait for."""
+        replicas, post_quorum_s = self.replicas, self.times.post_quorum_s
+        now_s = green.monotonic()
+        give_up_s = now_s + answer_s
+        handoff_at_s = min(now_s + self.times.lend_s, give_up_s)
+        found = Standing.OPEN
+        while found is not Standing.OVER:
+            if (found in DECIDED or not replicas.active) and self._try_handoffs():
+                found = Standing.OPEN
+            if not replicas.active and (found in DECIDED or not replicas.resort()):
+                break
+            if found in DECIDED:
+                # Wait briefly for the rest, unless other servers have already filled their slots.
+                if all(replicas.state(exchange.slot) in SERVED for exchange in replicas.active):
+                    break
+                give_up_s = handoff_at_s = min(give_up_s, green.monotonic() + post_quorum_s)
+            for exchange in replicas.settled(handoff_at_s):
+                self._record(exchange)
+            found = progress()
+            now_s = green.monotonic()
+            if now_s < handoff_at_s:
+                continue
+            # The unresponsive replicas have had their time, but the write may continue on handoffs.
+            is_undecided = self.quorum.is_split or self.quorum.needs_all
+            is_hopeless = now_s >= give_up_s or (is_undecided and replicas.are_frozen())
+            has_new_handoff = found in LENDS and replicas.stand_in(with_doubtful=found is not Standing.DONE)
+            if is_hopeless and not has_new_handoff:
+                break
+            if found is Standing.DONE:
+                give_up_s = now_s + post_quorum_s
+            handoff_at_s = min(give_up_s, now_s + post_quorum_s)
+
+    def _try_handoffs(self) -> bool:
+        """Tries handoffs for an object that primaries lack, once per write. Returns False if no request was sent."""
+        if self._has_tried_handoffs or not (absent := self.quorum.absent):
+            return False
+        self._has_tried_handoffs = True
+        return self.replicas.ask_further(absent)
+
+    def _record(self, exchange: Exchange) -> None:
+        replicas, slot, head = self.replicas, exchange.slot, exchange.head
+        if head is not None and head.status < HTTPStatus.OK:
+            return self._record_interim(exchange, head)
+        body = exchange.read_body(self.times.answer_s) if head is not None else None
+        if head is None or body is None:
+            return replicas.failed(exchange)
+        if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return replicas.refused(exchange, head.status)
+        is_primary = exchange.node.index is not None and exchange.node.shares is None
+        reply = WriteReply(_slot_of(exchange), head.status, head.headers, body, is_primary, exchange.node.id)
+        self.replies.append(reply)
+        if head.status == HTTPStatus.CONFLICT and is_primary and self._can_be_retried:
+            replicas.spare_doubtful()
+        is_stored = is_success(head.status)
+        replicas.happened(slot, Event.STORED if is_stored else Event.DECLINED)
+        if reply.slot < replicas.count:
+            self._count(exchange.node, reply)
+            if is_stored:
+                self.stored[slot] = exchange.node
+        return None
+
+    def _count(self, node: Node, reply: WriteReply) -> None:
+        seat, slot = node.index, reply.slot
+        if seat is None or not self.quorum.is_strong:
+            return self.quorum.vote(slot, reply.status, is_primary=reply.is_primary)
+        self._in_sync.record(node, reply.headers)
+        in_sync = self._in_sync.seats
+        for former in self._counted_slots.keys() - in_sync:
+            self.quorum.hold(self._counted_slots.pop(former))
+        if self.seats is not None and seat in self.seats.pair:
+            self._pair[seat] = reply
+            if len(self._pair) < 2:
+                return None
+            seat = self.seats.of(seat)
+            slot = self._pair[seat].slot
+            reply = self._representative = max(self.shared_votes or self._pair.values(), key=self._precedence)
+        if seat in in_sync:
+            self._counted_slots[seat] = slot
+        return self.quorum.vote(slot, reply.status, has_vote=seat in in_sync)
+
+    def _precedence(self, reply: WriteReply) -> tuple[bool, bool, bool, int]:
+        """Returns the sort key that picks the response of a shared slot, which has applied a write only if both members
+        have.
+
+        A rejection ranks highest, then a member that has a later write, then a member that had the object to be
+        deleted.
+        """
+        is_done = is_success(reply.status) or self.quorum.counts_as_deleted(reply.status)
+        return not is_done, LATER in reply.headers, is_success(reply.status), reply.status
+
+    def _record_interim(self, exchange: Exchange, head: ResponseHead) -> None:
+        """Handles a 100 Continue."""
+        slot = exchange.slot
+        earlier = self._ready.get(slot)
+        if earlier is not None and (self._counts(earlier) or not self._counts(exchange)):
+            # A slow replica has responded after its handoff. The slot needs only one copy.
+            return exchange.discard()
+        if self._needs_footers and not Offers.of(head.headers).footers:
+            exchange.fail(
+                PeerBroken("the server does not accept footers, and this object would be unreadable without them")
+            )
+            return self.replicas.failed(exchange)
+        if earlier is not None:
+            earlier.discard()
+        self.replicas.happened(slot, Event.CONTINUED)
+        self._ready[slot] = exchange
+        self.ready_heads.append(WriteReply(slot, head.status, head.headers, b"", exchange.node.shares is None))
+        return None
+
+
+def _slot_of(exchange: Exchange) -> int:
+    """Returns the slot that an exchange counts for. The source of a moving replica counts for its destination's."""
+    shares = exchange.node.shares
+    return exchange.slot if shares is None else shares

@@ -1,0 +1,111 @@
+"""The state machine of a write: the states of each slot, and the progress of the whole. Pure.
+
+             ┌────────── FAILED ──────────┬──────────────────┐
+             ▼                            │                  │
+    start ▶ VACANT ── REACHED ─────────▶ ASKED ─ REACHED ─▶ SHARED
+                                          │                  │
+              ┌──────────────┬────────────┴──┬───────────────┘
+              ▼              ▼               ▼
+            STORED        DECLINED         READY ── BODY ─▶ PINNED ─▶ STORED, DECLINED or LOST
+
+A VACANT slot gets the next handoff at once. An ASKED slot gets one as well if its server is unresponsive; two servers
+then have the request, and the first to respond fills the slot. READY and PINNED occur only in writes whose body follows
+the head later (upload.py). replicated_write.py drives the machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from enum import Enum, auto
+
+from objstore.consistency.write_quorum import WriteQuorum
+from objstore.http.status import HTTPStatus
+
+
+class State(Enum):
+    """The state of one slot."""
+
+    __hash__ = object.__hash__  # Members are singletons, and Enum's own hash is slow.
+
+    VACANT = "no server has the request, except perhaps an unresponsive one"
+    ASKED = "a server has the request"
+    SHARED = "that server is unresponsive, and a handoff has the request as well"
+    READY = "a server has sent 100 Continue"
+    PINNED = "a server has some or all of the body, and cannot be replaced"
+    STORED = "a server has applied the write"
+    DECLINED = "a server has rejected the write"
+    LOST = "no server has the whole body"
+
+
+class Event(Enum):
+    """An event of a server that is meant to fill a slot."""
+
+    __hash__ = object.__hash__
+
+    REACHED = auto()
+    CONTINUED = auto()
+    BODY = auto()
+    """The body is being sent, to all replicas at once."""
+    STORED = auto()
+    DECLINED = auto()
+    FAILED = auto()
+    """The connection failed, or the server returned 5xx."""
+    GIVEN_UP = auto()
+    """The proxy has stopped waiting for the server, which may still apply the write."""
+
+
+_RESPONDED = {Event.STORED: State.STORED, Event.DECLINED: State.DECLINED}
+_WITHOUT_BODY = {**_RESPONDED, Event.CONTINUED: State.READY, Event.BODY: State.LOST}
+TABLE: dict[State, dict[Event, State]] = {
+    State.VACANT: {**_WITHOUT_BODY, Event.REACHED: State.ASKED},
+    State.ASKED: {**_WITHOUT_BODY, Event.REACHED: State.SHARED, Event.FAILED: State.VACANT},
+    State.SHARED: {**_WITHOUT_BODY, Event.FAILED: State.VACANT},
+    State.READY: {Event.BODY: State.PINNED},
+    State.PINNED: {**_RESPONDED, Event.FAILED: State.LOST, Event.GIVEN_UP: State.LOST},
+    State.STORED: {},
+    State.DECLINED: {Event.STORED: State.STORED, Event.CONTINUED: State.READY, Event.REACHED: State.ASKED},
+    State.LOST: {},
+}
+"""Any other event leaves the state unchanged: it comes from one of two servers, and the other one fills the slot."""
+SERVED = (State.READY, State.STORED)
+"""The states in which the slot needs no other server."""
+WITH_NODE = tuple(state for state in State if state not in (State.VACANT, State.LOST))
+"""The states in which a server has applied the write or may still do so, and then sends the rows of its request."""
+
+
+class Standing(Enum):
+    """The progress of a write until every server has responded or timed out."""
+
+    OPEN = "there is no quorum yet: unresponsive servers get a handoff and the full timeout"
+    DONE = "a quorum has the write: the others get a short wait, and then so do their handoffs"
+    REFUSED = "a quorum has rejected the write for good: the others get a short wait"
+    OVER = "no response is awaited"
+
+
+DECIDED = (Standing.DONE, Standing.REFUSED)
+LENDS = (Standing.OPEN, Standing.DONE)
+"""The stages in which unresponsive servers get a handoff."""
+_REFUSALS = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
+
+
+def standing(quorum: WriteQuorum, awaited: Iterable[int]) -> Standing:
+    """Returns the progress of a write. `awaited` are the slots whose responses are outstanding and would count."""
+    if quorum.has_success or quorum.counts_as_success:
+        return Standing.DONE
+    awaited = list(awaited)
+    if quorum.verdict() is None or quorum.can_succeed(awaited) or (awaited and quorum.needs_all):
+        return Standing.OPEN
+    return Standing.REFUSED
+
+
+def standing_before_body(needed: int, ready: int, statuses: Collection[int]) -> Standing:
+    """Returns the progress of a write whose body has not been sent.
+
+    One server that has a newer object, or any object where none may exist, ends the write for all.
+
+    needed: The number of servers that must be ready for the body.
+    statuses: The final statuses of the servers that responded without it.
+    """
+    if not _REFUSALS.isdisjoint(statuses):
+        return Standing.OVER
+    return Standing.DONE if ready >= needed else Standing.OPEN

@@ -1,0 +1,98 @@
+"""The timestamps of writes. They order all writes, so they must not depend on accurate clocks.
+
+A write gets its timestamp from the clock of the proxy that accepts it. If a later timestamp is already stored, one of
+the two clocks is wrong. For a client that saw the stored write acknowledged, the new write came after it, so the proxy
+retries with a later timestamp. A write may be ordered before a stored one only if the two were certainly concurrent.
+
+With strong consistency, a write that reached a majority may have been read. It cannot simply be retried, because it
+would reappear after the write that has since replaced it (ObjectChanges in proxy/handlers/object_change.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from random import randrange
+
+from objstore.consistency.write_quorum import is_done
+from objstore.core.http.headers import LATER
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.proxy.write.replicated_write import Write, WriteReply
+from objstore.runtime.clock import Clock
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED
+
+ATTEMPTS = 5
+"""How many timestamps a write tries. Other clients may write the name continuously, so the last attempt stands."""
+SPREAD_TICKS = 10_000
+"""The most by which a retry's timestamp exceeds the stored one when the clock is behind: 0.1 s."""
+
+
+def timestamp_of(request: Request, clock: Clock) -> Timestamp:
+    """Returns the timestamp of a write: the current time, or the X-Timestamp of an internal client.
+
+    The gatekeeper removes that header from the requests of other clients. Raises BadRequest.
+    """
+    return clock.now() if request.header("x-timestamp") is None else request.timestamp()
+
+
+def dated(
+    request: Request, clock: Clock, stamp: Timestamp, write: Callable[[Timestamp], Write]
+) -> tuple[Timestamp, Write]:
+    """Calls write() with this timestamp, and with later ones while it conflicts. Returns the last with its result."""
+    written = write(stamp)
+    for _ in range(ATTEMPTS - 1):
+        raised = later(request, stamp, written.replies, clock.now())
+        if raised is None:
+            break
+        was_taken = written.quorum.is_strong and is_done_by_quorum(written, request.method)
+        if was_taken and not is_done_by_quorum(write(stamp), request.method):
+            break  # A majority had the write and now has a later one, so the two were concurrent.
+        stamp = raised
+        written = write(stamp)
+    return stamp, written
+
+
+def later(request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp) -> Timestamp | None:
+    """Returns the timestamp for retrying a write that met a later one, or None if the write can stand.
+
+    A write can stand if a majority accepted it and it met only writes made while it was in flight. It cannot if it met
+    its own timestamp: two proxies have then chosen the same one, and replicas would keep different bodies forever.
+    """
+    newest = max(map(_conflict_of, replies), default=ZERO)
+    if newest < stamp or request.header("x-timestamp") is not None:
+        return None
+    # Handoffs are left out: they report no conflict because they have no data.
+    of_primaries = [_conflict_of(reply) for reply in replies if reply.is_primary]
+    is_taken = 2 * sum(not each.is_set() for each in of_primaries) > len(of_primaries)
+    if is_taken and stamp < newest <= now:
+        return None
+    return after(newest, now)
+
+
+def is_done_by_quorum(written: Write, method: str) -> bool:
+    """Returns whether a quorum of in-sync primaries has applied the write without a conflict."""
+    return len(done_by(written, method)) >= written.quorum.quorum
+
+
+def done_by(written: Write, method: str) -> list[WriteReply]:
+    """Returns the responses of the in-sync primaries that have applied the write without a conflict."""
+    done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
+    return [reply for reply in done if not _conflict_of(reply).is_set()]
+
+
+def after(newest: Timestamp, now: Timestamp) -> Timestamp:
+    """Returns a timestamp after `newest`, with jitter so that writes with the same conflict choose different ones.
+
+    Of two bodies with one timestamp, each replica would keep the first to arrive, and the difference would never be
+    detected.
+    """
+    return now if newest < now else Timestamp(newest.ticks + randrange(1, SPREAD_TICKS))
+
+
+def _conflict_of(reply: WriteReply) -> Timestamp:
+    """Returns the stored timestamp that is at least as new as the write, or ZERO if there is none."""
+    if reply.status == HTTPStatus.CONFLICT:
+        return max(timestamp_in(reply.headers, LATER), timestamp_in(reply.headers, CHANGED))
+    return timestamp_in(reply.headers, LATER)

@@ -1,0 +1,92 @@
+"""Assigns the update targets of a write to the servers of its replicas. Pure.
+
+An object server sends the row of a stored object to container servers, and for an expiring object also to those of the
+expiry queue. A container server sends its row to account servers. The proxy distributes these targets over the requests
+whose servers are reachable, so that every target gets the row, and enough targets get it even if only a quorum of the
+requests succeeds.
+
+A target on the same node as one of the servers is assigned to that server, so that the failure of a node deprives no
+other target of its row. A slot without a reachable server gets a target as well. The server that eventually takes that
+slot may be the only one to store the object, perhaps long after the client got 503, and a copy without a row would
+never be listed.
+
+See doc/formats/servers.md and doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from objstore.consistency.write_quorum import quorum_size
+from objstore.peers.exchange import BackendRequest
+from objstore.ring.model import Node
+from objstore.wire.update_targets import encode, targets_of
+
+Headers = list[tuple[str, str]]
+Servers = Sequence[Node | None]
+"""The replica that is to fill each slot of a write; None if no server is reachable."""
+RequestPlan = Callable[[Servers], Sequence[BackendRequest]]
+"""Builds the request of every slot, once the servers are known."""
+
+
+def same_for_all(request: BackendRequest) -> RequestPlan:
+    """Returns the plan of a write without update targets."""
+    return lambda servers: [request] * len(servers)
+
+
+def serving(servers: Servers) -> list[int]:
+    """Returns the slots that have a server, or all slots if none has, because a server may still be found."""
+    found = [slot for slot, node in enumerate(servers) if node is not None]
+    return found or list(range(len(servers)))
+
+
+def deal(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
+    """Returns the update targets of each slot.
+
+    Every target is assigned once, to a server on its own node or else to the server with the fewest targets. Targets
+    are then assigned again, from the first, until enough are reached even if only a quorum of the slots succeeds. Each
+    slot without a server also gets one. The source of a moving replica goes wherever its destination does.
+    """
+    if nodes and (source := nodes[-1]).shares is not None:
+        return [[*each, source] if nodes[source.shares] in each else each for each in deal(nodes[:-1], servers)]
+    slots = serving(servers)
+    count = max(quorum_size(len(nodes)) + len(slots) - quorum_size(len(slots)), len(nodes))
+    assigned: list[list[Node]] = [[] for _ in servers]
+    remote = []
+    for node in nodes:
+        local_slot = next((slot for slot in slots if not assigned[slot] and _is_colocated(servers[slot], node)), None)
+        if local_slot is None:
+            remote.append(node)
+        else:
+            assigned[local_slot].append(node)
+    again = [nodes[position % len(nodes)] for position in range(count - len(nodes))]
+    for node in (*remote, *again):
+        assigned[min(slots, key=lambda slot: (node in assigned[slot], len(assigned[slot])))].append(node)
+    for slot in set(range(len(servers))).difference(slots):
+        assigned[slot].append(nodes[slot % len(nodes)])
+    return assigned
+
+
+def deal_backwards(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
+    """Returns the expiry queue targets of each slot.
+
+    They are assigned from the last server backwards, so that one server does not get both rows of an object. Each slot
+    without a server also gets one.
+    """
+    slots = serving(servers)
+    assigned: list[list[Node]] = [[] for _ in servers]
+    for position, node in enumerate(nodes):
+        assigned[slots[-1 - position % len(slots)]].append(node)
+    for slot in set(range(len(servers))).difference(slots):
+        assigned[slot].append(nodes[-1 - slot % len(nodes)])
+    return assigned
+
+
+def _is_colocated(server: Node | None, node: Node) -> bool:
+    """Returns whether both are on the same node."""
+    return server is not None and server.device.machine == node.device.machine
+
+
+def target_headers(kind: str, partition: int, nodes: Sequence[Node], *, use_replication: bool = False) -> Headers:
+    """Returns the headers that name these update targets. kind is as in wire/update_targets.py."""
+    return encode(kind, targets_of(nodes, partition, use_replication=use_replication))

@@ -1,0 +1,216 @@
+"""Streams a body that is large, or of unknown length, to all replicas at once.
+
+    open     Sends a PUT with Expect: 100-continue to each primary. A primary that fails, or is unresponsive for
+             `lend_s`, gets a handoff.
+    relay    Hashes each block once and sends it to all servers that sent 100 (peers/sinks.py). A quorum must remain.
+    finish   Sends the footers and waits for the final responses. The footers carry the ETag. For objstore's servers
+             they also carry a CRC32C, which saves them the MD5, and the update targets of failed servers
+             (target_takeover.py).
+
+replicated_write.py selects the servers and decides the outcome.
+
+A server that does not support footers gets the plain chunked body, and cannot be used if a filter has footers to store.
+An upload is acknowledged only after a quorum has stored it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from objstore.core.errors import BodyTooLarge, ClientDisconnected
+from objstore.core.timestamp import Timestamp
+from objstore.http.body import RequestBody
+from objstore.peers.sinks import Piece, Sink, Sinks
+from objstore.proxy.nodes.order import Writing
+from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.target_takeover import taken_over
+from objstore.runtime import green
+from objstore.runtime.checksum import crc32c, crc_text
+from objstore.wire.object_put import CRC_FOOTER, DATE_FOOTER, Offers, ending, opening
+
+BLOCK_BYTES = 1 << 20
+_FILL_S = 1.0
+_END = b"0\r\n\r\n"
+_CRLF = b"\r\n"
+
+
+def new_boundary() -> str:
+    return secrets.token_hex(32)
+
+
+@dataclass(slots=True)
+class Digest:
+    """The size and checksums of the bytes relayed so far."""
+
+    size: int = 0
+    crc: int = 0
+    md5: hashlib._Hash = field(default_factory=lambda: hashlib.md5(usedforsecurity=False))
+
+    def update(self, block: memoryview, *, with_crc: bool) -> None:
+        self.md5.update(block)
+        self.size += len(block)
+        if with_crc:
+            self.crc = crc32c(block, self.crc)
+
+    @property
+    def etag(self) -> str:
+        return self.md5.hexdigest()
+
+
+class Upload:
+    """One streamed upload. Call open(), relay() and finish(), and then abandon() whatever the outcome."""
+
+    def __init__(self, write: Write, boundary: str) -> None:
+        """Takes a write whose requests have the headers of a Framing with this boundary."""
+        self.write = write
+        self.digest = Digest()
+        self.is_open = False
+        self._boundary = boundary
+        self._timestamp_footer: dict[str, str] = {}
+        self._sinks: Sinks | None = None
+
+    def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
+        """Returns True if a quorum is waiting for the body; otherwise `write` gives the reason.
+
+        needs_footers: The footers given to finish() are essential, so servers that do not accept footers are not used.
+        """
+        self.is_open = self.write.open(whom, needs_footers=needs_footers)
+        return self.is_open
+
+    # Relay
+
+    def relay(self, body: RequestBody, limit_bytes: int, length: int | None = None) -> bool:
+        """Sends the whole body to the servers. Returns False if the quorum was lost.
+
+        length: The size of the body in bytes, or None if unknown. A body of known length is sent as one chunk, so that
+        it reaches the servers' buffers without chunk headers in between.
+
+        Raises BodyTooLarge, and any error from reading the body.
+        """
+        sinks = self._sinks = self._open_sinks()
+        with_crc = any(sink.offers.crc for sink in sinks.live)
+        before = _chunk(opening(self._boundary))
+        head = (b"%x\r\n" % length,) if length else ()
+        sinks.push(lambda sink: (before, *head) if sink.offers.footers else head)
+        block = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
+        most = limit_bytes if length is None else min(length, limit_bytes)
+        while sinks.is_enough:
+            size = _fill(body, block)
+            if not size:
+                return self._end_of_body(sinks, length)
+            if self.digest.size + size > most:
+                raise BodyTooLarge(most)
+            filled = block[:size]
+            self.digest.update(filled, with_crc=with_crc)
+            sinks.push_to_all((filled,) if length is not None else (b"%x\r\n" % size, filled, _CRLF))
+            # Yield, because a client that sends faster than the proxy hashes would starve all other green threads.
+            green.sleep(0)
+        return False
+
+    def _end_of_body(self, sinks: Sinks, length: int | None) -> bool:
+        if length:
+            if self.digest.size < length:
+                # The servers would treat the next bytes as the rest of the body.
+                raise ClientDisconnected(f"{self.digest.size} bytes of {length} came")
+            sinks.push_to_all((_CRLF,))
+        return True
+
+    def _open_sinks(self) -> Sinks:
+        sinks = []
+        for exchange in self.write.begin_body():
+            assert exchange.head is not None
+            sinks.append(Sink(exchange, Offers.of(exchange.head.headers)))
+        times = self.write.times
+        return Sinks(
+            sinks,
+            self.write.quorum.quorum,
+            times.lend_s,
+            times.answer_s,
+            lambda sink, _: self.write.replicas.failed(sink.exchange),
+            is_seat_shared=self.write.seats is not None,
+        )
+
+    # Finish
+
+    def date(self, stamp: Timestamp) -> bool:
+        """Gives the object a later timestamp than the upload began with. Returns False if a server does not support
+        it."""
+        assert self._sinks is not None
+        if not all(sink.offers.dates for sink in self._sinks.live):
+            return False
+        self._timestamp_footer = {DATE_FOOTER: stamp.internal}
+        replicas = self.write.replicas
+        # The requests are resent if a server has to take over the rows of another.
+        replicas.requests = [
+            request._replace(headers=[*{**dict(request.headers), "X-Timestamp": stamp.internal}.items()])
+            for request in replicas.requests
+        ]
+        return True
+
+    def finish(self, footers: dict[str, str], *, is_promised: bool = False) -> int:
+        """Ends the body with `footers` and the ETag, and returns the final status. For is_promised, see WriteQuorum."""
+        write, sinks = self.write, self._sinks
+        assert sinks is not None
+        write.quorum.is_promised = is_promised
+        sinks.drop_ended()
+        if not sinks.is_enough:
+            return write.status
+        footers = footers | self._timestamp_footer | {"Etag": self.digest.etag}
+        plain = self._footers(footers)
+        footers[CRC_FOOTER] = crc_text(self.digest.crc)
+        checked = self._footers(footers)
+        # The source of a moving replica has no update targets of its own.
+        offers = {sink.exchange.slot: sink.offers for sink in sinks.live if sink.exchange.node.shares is None}
+        takers = [slot for slot, offered in offers.items() if offered.footers and offered.crc and offered.targets]
+        shares = taken_over(write.replicas.requests, offers, takers)
+        fuller = {slot: self._footers(footers | share) for slot, share in shares.items()}
+        sinks.push(lambda sink: _ending(sink, plain, fuller.get(sink.exchange.slot, checked)))
+        self._sinks = None
+        write.finish([sink.exchange for sink in sinks.live])
+        served = write.served()
+        if shares.keys() <= served:  # These servers have sent the rows of those that failed before the footers.
+            served |= set(range(len(write.replicas.requests))) - offers.keys()
+        takers = [slot for slot in offers if slot in write.stored and offers[slot].targets]
+        write.pass_rows_on(served, takers, self.digest.etag)
+        return write.status
+
+    def abandon(self) -> None:
+        """Breaks off the upload to every server that lacks part of the body. Such a server keeps nothing."""
+        self.write.abandon()
+        if self._sinks is not None:
+            self._sinks.close()
+
+    def _footers(self, footers: dict[str, str]) -> bytes:
+        return _chunk(ending(self._boundary, footers))
+
+
+def _chunk(data: bytes) -> bytes:
+    return b"%x\r\n%b\r\n" % (len(data), data)
+
+
+def _ending(sink: Sink, plain: bytes, checked: bytes) -> Sequence[Piece]:
+    """Returns the end of the body for this server: the last chunk, after one of two footer documents if it takes
+    any."""
+    if not sink.offers.footers:
+        return (_END,)
+    return (checked if sink.offers.crc else plain), _END
+
+
+def _fill(body: RequestBody, block: memoryview) -> int:
+    """Reads as much of a block as the client sends promptly. Returns the size, which is 0 at the end of the body.
+
+    A slow client's bytes are forwarded after a second, so that the servers do not time out.
+    """
+    size = body.readinto(block)
+    if not size:
+        return 0
+    hurry_s = green.monotonic() + _FILL_S
+    while size < len(block) and green.monotonic() < hurry_s:
+        more = body.readinto(block[size:])
+        if not more:
+            break
+        size += more
+    return size

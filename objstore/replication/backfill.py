@@ -1,0 +1,184 @@
+"""Backfill, by which a stale replica becomes in sync (consistency/sync_state.py).
+
+A drive's replicator maintains the drive's sync state, and requests any data that the drive may lack from the other
+primaries.
+
+Each pass compares the sync state with the ring. A partition that is no longer assigned to the drive becomes stale,
+because the drive will have missed writes if the partition returns. A stale partition becomes in sync when all its other
+primaries have confirmed that the drive has everything that they have (wire/consistency/backfill.py). That is
+sufficient: every acknowledged write is on a majority, so if one replica has lost it, another has it. Whether the other
+primaries are in sync themselves does not matter, because data that none of them has exists nowhere.
+
+While a replica moves (ring/moves.py), its source stays in sync and counts as one of those primaries. The destination is
+backfilled twice. Proxies do not depend on it while it is stale, so it may miss a request that is in flight when it
+becomes in sync. The second round, RING_KNOWN_S later, fetches such writes. The move cannot finish before the second
+round.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from operator import call
+from typing import Any
+
+from objstore.consistency.sync_state import Ballot, Votes
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Reply
+from objstore.ring.lookup import partitions_of
+from objstore.ring.model import Node, Ring
+from objstore.ring.reload import CHECK_INTERVAL_S
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.fs import Fs
+from objstore.wire.consistency import backfill
+
+RING_KNOWN_S = CHECK_INTERVAL_S + 5.0
+"""The delay before backfill starts. Until then, a proxy with the previous ring may acknowledge writes without this
+drive."""
+_WRITTEN_EVERY_S = 3600.0
+"""The interval at which the sync state is rewritten. The file also shows when the drive was last present, and which
+copy of the file is outdated."""
+_log = logging.getLogger("objstore.replication")
+
+Ask = Callable[[Node, int, Sequence[tuple[str, str]], bytes], Reply | NodeFailure]
+"""Sends a REPLICATE request, given the node, partition, headers and body, and returns the response."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lacking:
+    """The partitions for which a drive needs backfill.
+
+    own: The drive's ID in the ring.
+    mark: The identifier of the sync state from which this list was computed.
+    is_second_round: Whether the drive is fully in sync, and these are the partitions that are moving to it.
+    """
+
+    ring: Ring
+    own: int
+    mark: str
+    partitions: Sequence[int]
+    is_second_round: bool = False
+
+
+class CatchingUp:
+    """The backfill of one kind of data on this node's drives, in one process. Its methods may block on a drive."""
+
+    def __init__(self, votes: Votes, fs: Fs, clock: Clock, ask: Ask) -> None:
+        self._votes = votes
+        self._fs = fs
+        self._clock = clock
+        self._ask = ask
+        self._ring: Ring | None = None
+        self._ring_since_s = 0.0
+        self._assigned: dict[int, frozenset[str]] = {}
+        self._leaving: dict[int, frozenset[str]] = {}
+        self._second_round: dict[int, set[int]] = {}
+        """By drive ID, the partitions that are moving to the drive and await their second round under this ring."""
+        self._in_sync_since_s: dict[int, float] = {}
+
+    def lacking(self, drive: str, ring: Ring, own: int) -> Lacking | None:
+        """Returns the partitions that need backfill, or None. `own` is the drive's ID in the ring. Raises OSError."""
+        if ring is not self._ring:
+            self._ring, self._ring_since_s = ring, self._clock.monotonic()
+            self._assigned.clear()
+        assigned = self._assigned.get(own)
+        if assigned is None:
+            assigned = self._assigned[own] = frozenset(map(str, partitions_of(ring.rows, own)))
+            self._leaving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.source == own)
+            self._second_round[own] = {each for each, move in ring.moves.items() if move.destination == own}
+        kept = assigned | self._leaving[own] if self._leaving[own] else assigned
+        known = self._votes.ballot(drive)
+        # A drive without a sync state has so far counted as in sync for every partition, and continues to.
+        has = kept if known is None else known.under(ring.partition_count) & kept
+        if known is None or has != known.partitions or not self._is_fresh(known):
+            known = self._votes.write(self._fs, drive, Ballot(has, ring.partition_count))
+        if not has >= assigned:
+            return Lacking(ring, own, known.mark, sorted(map(int, assigned - has)))
+        if self._second_round[own]:
+            return Lacking(ring, own, known.mark, sorted(self._second_round[own]), is_second_round=True)
+        return None
+
+    def catch_up(self, drive: str, lacking: Lacking, on_drive: Callable[..., Any] = call) -> int:
+        """Backfills the partitions and marks them as in sync. Raises OSError.
+
+        Returns the number of partitions that are still stale or await their second round.
+
+        on_drive: Calls a function with its arguments in a thread of the drive.
+        """
+        left = len(lacking.partitions)
+        if self._clock.monotonic() - self._ring_since_s < RING_KNOWN_S:
+            return left
+        if lacking.is_second_round:
+            return self._run_second_round(lacking)
+        mark = lacking.mark
+        for batch in _batches(lacking.partitions):
+            confirmed = self._fetched(lacking, batch)
+            known = on_drive(self._votes.ballot, drive)
+            if known is None or known.mark != mark:
+                break  # The drive has been replaced, and the data went to its predecessor.
+            if confirmed:
+                mark = on_drive(
+                    self._votes.write,
+                    self._fs,
+                    drive,
+                    replace(known, partitions=known.partitions | set(map(str, confirmed))),
+                ).mark
+                self._in_sync_since_s[lacking.own] = self._clock.monotonic()
+            left -= len(confirmed)
+        _log.info("drive=%s stale partitions=%d of %d", drive, left, len(lacking.partitions))
+        return left or len(self._second_round[lacking.own])
+
+    def _run_second_round(self, lacking: Lacking) -> int:
+        waiting = self._second_round[lacking.own]
+        if self._clock.monotonic() - self._in_sync_since_s.get(lacking.own, self._ring_since_s) >= RING_KNOWN_S:
+            for batch in _batches(lacking.partitions):
+                waiting -= self._fetched(lacking, batch)
+        return len(waiting)
+
+    def _fetched(self, lacking: Lacking, partitions: Sequence[int]) -> set[int]:
+        """Requests these partitions from every other member, and returns those that all members confirm."""
+        confirmed = set(partitions)
+        for node, shared in _by_node(lacking, partitions):
+            confirmed -= set(shared) - self._confirmed(node, lacking.own, shared)
+        return confirmed
+
+    def _is_fresh(self, known: Ballot) -> bool:
+        return bool(known.mark) and abs(self._clock.now().seconds - known.written_s) < _WRITTEN_EVERY_S
+
+    def _confirmed(self, node: Node, own: int, partitions: Sequence[int]) -> set[int]:
+        """Returns the partitions for which the drive now has everything that the peer has."""
+        found: set[int] = set()
+        while waiting := [each for each in partitions if each not in found]:
+            reply = self._ask(node, waiting[0], backfill.headers_of(own), backfill.encode(waiting))
+            if isinstance(reply, NodeFailure):
+                _log.warning("backfill failed: %s", reply.reason)
+                break
+            if reply.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+                _log.warning("backfill failed: %s", NodeFailure.of_status(node, reply.status, "REPLICATE").reason)
+                break
+            more = backfill.confirmed(waiting, reply.headers, reply.body)
+            if more is None:
+                return set(partitions)  # A Swift server gives no guarantee, and the cluster's guarantees exclude it.
+            if not more:
+                break
+            found |= more
+        return found
+
+
+def _batches(partitions: Sequence[int]) -> Iterator[list[int]]:
+    remaining = iter(partitions)
+    while piece := list(islice(remaining, backfill.PARTITIONS_MAX)):
+        yield piece
+
+
+def _by_node(lacking: Lacking, partitions: Sequence[int]) -> Iterator[tuple[Node, list[int]]]:
+    """Yields each other member with the partitions that it shares with this drive."""
+    shared: dict[int, tuple[Node, list[int]]] = {}
+    for partition in partitions:
+        for node in lacking.ring.members(partition):
+            if node.id != lacking.own:
+                shared.setdefault(node.id, (node, []))[1].append(partition)
+    yield from shared.values()

@@ -1,0 +1,1 @@
+"""Replication of account and container databases: the replicator, and both sides of the REPLICATE protocol."""

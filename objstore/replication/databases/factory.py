@@ -1,0 +1,77 @@
+"""Construction of a database replicator from its settings, shared by the account and container factories."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import TypeVar
+
+from objstore.consistency.sync_state import Votes
+from objstore.daemon.context import Surroundings
+from objstore.db.database import Databases
+from objstore.db.kind import Kind
+from objstore.http.client.api import ConnectionPool
+from objstore.peers.database_replication import DatabasePeers
+from objstore.replication.backfill import CatchingUp
+from objstore.replication.databases.file_transfer import Files
+from objstore.replication.databases.replicator import DatabaseReplicator, Kindred, Options
+from objstore.replication.databases.rsync import Rsync
+from objstore.replication.databases.sender import Limits, Sender
+from objstore.replication.databases.settings import AccountReplicatorSettings, ContainerReplicatorSettings
+from objstore.replication.rsync_module import is_installed
+from objstore.ring.model import Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.wire.identity import cluster_id
+
+S = TypeVar("S", AccountReplicatorSettings, ContainerReplicatorSettings)
+
+
+def make_replicator(
+    surroundings: Surroundings[S], kind: Kind, kindred: Callable[[Callable[[], Ring]], Kindred]
+) -> DatabaseReplicator:
+    """Builds a replicator. Raises RingFileError if there is no ring.
+
+    kindred: Builds the hooks for the database type, given a function that returns the current ring.
+    """
+    settings, cluster = surroundings.settings, surroundings.cluster
+    reloading = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
+    assert reloading.current is not None  # Read the ring now, because a daemon without one must not start.
+    logger = logging.getLogger(f"objstore.{surroundings.name}")
+    peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
+    ip, port = surroundings.address
+    databases, clock = Databases(kind, logger), surroundings.clock
+    votes = Votes(surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age)
+    return DatabaseReplicator(
+        name=surroundings.name,
+        databases=databases,
+        devices=surroundings.devices,
+        ring=lambda: reloading.current,
+        addresses=local_addresses(ip),
+        port=port,
+        sender=Sender(
+            peers,
+            Files(peers, _rsync(settings, cluster_id(cluster.secrets))),
+            cluster.policies,
+            surroundings.clock,
+            Limits(settings.per_diff, settings.max_diffs, growth_max=8),
+        ),
+        kindred=kindred(lambda: reloading.current),
+        clock=surroundings.clock,
+        logger=logger,
+        options=Options(settings.reclaim_age, settings.handoffs_only, settings.handoff_delete),
+        memory=settings.recon_directory,
+        catching_up=CatchingUp(votes, databases.fs, clock, peers.catch_up),
+    )
+
+
+def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings, cluster: str) -> Rsync | None:
+    if not settings.rsync_module or not is_installed():
+        return None
+    return Rsync(
+        settings.rsync_module,
+        settings.rsync_io_timeout,
+        max(1, round(settings.conn_timeout)),
+        settings.rsync_compress,
+        cluster,
+    )

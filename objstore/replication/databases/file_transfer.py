@@ -1,0 +1,109 @@
+"""Transfer of a whole database to a peer that has none or is far behind.
+
+1. SQLite writes a snapshot as a *.tmp file in the database's directory. Writers wait only for this step, never for the
+   network, and the snapshot has no partly written pages. The replicator removes old snapshots that it finds.
+2. rsync copies the snapshot to the peer's tmp/, if a module is configured. If there is none or rsync fails, the file is
+   uploaded in pieces by REPLICATE, which only objstore's servers support (doc/decisions/0010).
+3. complete_rsync or rsync_then_merge installs the file as the peer's database. Only the peer removes the file that it
+   replaces.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from objstore.db.connection import Busy
+from objstore.db.database import Database
+from objstore.db.replication.outbound import snapshot
+from objstore.peers.database_replication import DatabasePeers, Done, Missing, Place
+from objstore.peers.failure import NodeFailure
+from objstore.replication.databases.rsync import Rsync
+from objstore.replication.rsync_process import watching_peer
+
+PIECE_BYTES = 4 * 1024 * 1024
+COPY_SUFFIX = ".tmp"
+
+
+@dataclass(frozen=True, slots=True)
+class Files:
+    """A sender of whole database files.
+
+    rsync: None if rsync is not installed or no module is configured.
+    """
+
+    peers: DatabasePeers
+    rsync: Rsync | None = None
+
+    def send(
+        self, database: Database, path: str, sender_id: str, place: Place, *, is_merge: bool, is_far: bool = False
+    ) -> Done | Missing | NodeFailure:
+        """Sends the file at `path` to a peer.
+
+        sender_id: The database's ID.
+        is_merge: Whether the peer already has a replica, which it merges into the file.
+        is_far: Whether the peer is in another region.
+        """
+        location = database.location
+        copy = f"{location.directory}/{uuid.uuid4().hex}{COPY_SUFFIX}"
+        try:
+            database.shared.threads.run(location.device_path, snapshot, path, copy)
+            response = self._transfer(database, copy, sender_id, place, is_far)
+        except (OSError, sqlite3.Error, Busy) as error:
+            return NodeFailure(f"cannot take a snapshot of {path}: {error}")
+        finally:
+            database.shared.threads.release(location.device_path, partial(_remove, copy))
+        if not isinstance(response, Done):
+            return response
+        finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
+        return finish(place, sender_id, os.path.basename(path))
+
+    def _transfer(
+        self, database: Database, copy: str, name: str, place: Place, is_far: bool
+    ) -> Done | Missing | NodeFailure:
+        run = database.shared.threads.run
+        device = database.location.device_path
+        if self.rsync is not None:
+            try:
+                push = partial(run, device, self.rsync.push, self.rsync.command(copy, place.node, name, is_far=is_far))
+                problem = watching_peer(push, partial(self._is_drive_unavailable, place))
+            except ValueError as error:
+                problem = str(error)
+            if not problem:
+                return Done()
+            database.shared.logger.info(
+                "peer=%s hash=%s problem=%r: rsync failed, uploading over HTTP", place, place.hash, problem
+            )
+        return self._upload(lambda offset: run(device, _piece, copy, offset), name, place)
+
+    def _is_drive_unavailable(self, place: Place) -> bool:
+        """Sends a request for a database that does not exist, which takes no locks and gets 404 or 507."""
+        response = self.peers.merge_syncs(replace(place, hash="0" * 32), [])
+        return isinstance(response, NodeFailure) and response.is_unmounted
+
+    def _upload(self, piece: Callable[[int], bytes], name: str, place: Place) -> Done | Missing | NodeFailure:
+        offset = 0
+        while data := piece(offset):
+            response = self.peers.upload(place, name, offset, data)
+            if not isinstance(response, Done):
+                return response
+            offset += len(data)
+        return Done()
+
+
+def _piece(path: str, offset: int) -> bytes:
+    with open(path, "rb") as file:
+        file.seek(offset)
+        return file.read(PIECE_BYTES)
+
+
+def _remove(path: str) -> None:
+    for name in (path, f"{path}-journal"):
+        try:
+            os.unlink(name)
+        except FileNotFoundError:
+            pass

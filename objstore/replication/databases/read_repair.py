@@ -1,0 +1,175 @@
+"""Read repair and backfill on an account or container server.
+
+TIMES returns the digest of a database, and SPREAD pushes the database to other replicas while a client's read waits
+(wire/consistency/times.py). The push is the replicator's usual exchange, run immediately for one database.
+
+Backfill pushes all databases of some partitions to a replica that may have lost data (wire/consistency/backfill.py).
+"""
+
+from __future__ import annotations
+
+import logging
+import sqlite3
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+
+from objstore.core.errors import BadRequest, DomainError, NotFound
+from objstore.core.names import BackendPath
+from objstore.core.timestamp import ZERO
+from objstore.db import metadata as meta
+from objstore.db import on_disk
+from objstore.db.container import shards
+from objstore.db.database import Database
+from objstore.db.replication import outbound
+from objstore.dbserver.server import DatabaseNode, digest_of
+from objstore.http.client.api import ConnectionPool
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.dispatch import Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.peers.database_replication import DatabasePeers, Place
+from objstore.replication.databases.file_transfer import Files
+from objstore.replication.databases.plan import Fate
+from objstore.replication.databases.sender import Sender
+from objstore.ring.model import Node
+from objstore.runtime import green
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.wire.consistency import backfill
+from objstore.wire.consistency.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
+from objstore.wire.container_change import CLOSED, is_closed
+
+PATIENCE_S = 5.0
+"""The timeout for one response from another server. It is short because a client is waiting."""
+_CONNECT_S = 0.5
+_ROUNDS_MAX = 3
+"""The first round may send a whole file. Later rounds send the rows that arrived in the meantime."""
+_log = logging.getLogger("objstore.replication")
+
+
+@dataclass(frozen=True, slots=True)
+class DatabaseLevels:
+    """The handlers of TIMES, SPREAD and backfill requests.
+
+    segments: The number of segments in the path of a database of this type.
+    """
+
+    node: DatabaseNode
+    sender: Sender
+    segments: int
+
+    @classmethod
+    def of(cls, node: DatabaseNode) -> DatabaseLevels:
+        peers = DatabasePeers(ConnectionPool(), conn_timeout_s=_CONNECT_S, node_timeout_s=PATIENCE_S)
+        sender = Sender(peers, Files(peers), node.policies, node.clock)
+        return cls(node, sender, 3 if node.databases.kind.server == "account" else 4)
+
+    @property
+    def handlers(self) -> Mapping[str, Handler]:
+        return {TIMES: self.times, SPREAD: self.spread}
+
+    def times(self, request: Request) -> Response:
+        database, _ = self._database(request)
+        try:
+            state = self._state(database)
+        except NotFound:
+            return Response(HTTPStatus.NOT_FOUND, {DIGEST: str(NO_DATABASE), LATEST: ZERO.internal})
+        metadata = meta.parse(state.metadata)
+        latest = max(state.put_timestamp, state.delete_timestamp, *(stamp for _, stamp in metadata.values()))
+        layout = database.read(shards.layout, fresh=False) if state.shard_max_row >= 0 else ""
+        headers = {DIGEST: digest_of(replace(state, hash=layout) if layout else state), LATEST: latest}
+        if is_closed(dict(meta.live(metadata))):
+            headers |= dict([CLOSED])
+        return Response(HTTPStatus.NOT_FOUND if state.is_deleted else HTTPStatus.OK, headers)
+
+    def spread(self, request: Request) -> Response:
+        """Pushes the database to the drives that the request names. Raises BadRequest, RingFileError or NotFound."""
+        database, path = self._database(request)
+        targets = devices_in(request.header(TO))
+        if not targets:
+            raise BadRequest(f"{TO}: expected drive IDs")
+        check = partial(self.node.databases.threads.check, database.location.device_path)
+        return unless_stalled(partial(self._repair, database, path, targets), check)
+
+    def _repair(self, database: Database, path: BackendPath, targets: Iterable[int]) -> Response:
+        state = self._state(database)
+        repaired = [
+            str(node.id)
+            for node in self._nodes(targets)
+            if self._push_database(database, state, node, path.partition, is_for_read=True)
+        ]
+        return Response(HTTPStatus.OK, {TO: ",".join(repaired)})
+
+    def replicating(self, replicate: Handler) -> Handler:
+        """Returns a REPLICATE handler that also serves backfill requests (wire/consistency/backfill.py)."""
+        return lambda request: self.catch_up(request) if backfill.is_question(request.header) else replicate(request)
+
+    def catch_up(self, request: Request) -> Response:
+        """Serves a backfill request. Raises BadRequest or DeviceUnavailable."""
+        device_path = self.node.devices.path(request.backend_path(2, 2).device)
+        target, partitions = backfill.asked(request.header, request.body.read(backfill.BYTES_MAX + 1))
+        until_s = green.monotonic() + backfill.ANSWER_S
+        check = partial(self.node.databases.threads.check, device_path)
+        done = []
+        for partition in partitions:
+            node = self.node.ring.established_primary(partition, target)
+            if node is not None and unless_stalled(
+                partial(self._push_partition, node, device_path, partition, until_s), check
+            ):
+                done.append(partition)
+            if green.monotonic() > until_s:
+                break
+        return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(done))
+
+    def _push_partition(self, node: Node, device_path: str, partition: int, until_s: float) -> bool:
+        """Pushes a partition's databases to a replica, and returns whether it now has all of them."""
+        databases = self.node.databases
+        found = databases.threads.run(
+            device_path, lambda: list(on_disk.locations(device_path, databases.kind.datadir, partition))
+        )
+        for location in found:
+            database = Database(databases, location)
+            try:
+                if green.monotonic() > until_s:
+                    return False
+                if not self._push_database(database, self._state(database), node, str(partition)):
+                    return False
+            except NotFound:
+                continue
+            except (DomainError, OSError, sqlite3.Error) as error:
+                _log.warning("hash=%s device=%r problem=%s: backfill failed", location.hash, location.device, error)
+                return False
+        return True
+
+    def _nodes(self, device_ids: Iterable[int]) -> Iterator[Node]:
+        devices = self.node.ring.current.devices
+        return (Node(device) for each in device_ids if each < len(devices) and (device := devices[each]) is not None)
+
+    def _push_database(
+        self, database: Database, state: outbound.LocalState, node: Node, partition: str, *, is_for_read: bool = False
+    ) -> bool:
+        """Pushes one database to a replica, and returns whether the replica has confirmed it.
+
+        is_for_read: Whether the shard ranges suffice. A listing reads the remaining rows from a majority.
+        """
+        place = Place(node, int(partition), database.location.hash)
+        for _ in range(_ROUNDS_MAX):
+            # The peer may have lost rows since the last push, so use its own sync point instead of ours.
+            report = self.sender.send(database, state, place, is_handoff=True)
+            if is_for_read and report.has_ranges_only:
+                return True
+            if report.fate is not Fate.BEHIND:
+                break
+        if report.fate is not Fate.CONFIRMED:
+            _log.warning("hash=%s peer=%s problem=%r: push failed", place.hash, place, report.reason)
+        return report.fate is Fate.CONFIRMED
+
+    def _database(self, request: Request) -> tuple[Database, BackendPath]:
+        path = request.backend_path(self.segments, self.segments)
+        names = [name for name in (path.account, path.container) if name is not None]
+        return self.node.database(path, *names), path
+
+    def _state(self, database: Database) -> outbound.LocalState:
+        datadir = database.location.datadir
+        database.flush()
+        return database.read(lambda connection: outbound.local_state(connection, datadir))

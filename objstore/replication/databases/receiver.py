@@ -1,0 +1,267 @@
+"""The receiving side of database replication (wire/replication/replicate_database.py). Account and container servers
+call replicate().
+
+Arguments are validated before anything is changed, because a replica must not store data that it cannot read again.
+Invalid arguments get 400, where Swift fails with 500. See doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Callable, Sequence
+from functools import partial
+from operator import attrgetter
+from typing import Any
+
+from objstore.core.errors import BadRequest, BodyTooLarge, NotFound
+from objstore.core.hashing import HashSecrets
+from objstore.core.names import text_of
+from objstore.core.timestamp import Timestamp
+from objstore.db import metadata as meta
+from objstore.db import on_disk
+from objstore.db.container import shards
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.database import Database, Databases
+from objstore.db.location import ACCOUNTS
+from objstore.db.maintenance.check import arrived_problem
+from objstore.db.replication import inbound
+from objstore.db.replication.wire_rows import container_row_of, object_row_of, row_id_of
+from objstore.db.rows import merge_container_rows, merge_object_rows
+from objstore.db.sync_points import raise_sync_points
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.replication import in_sync_cache
+from objstore.replication.databases import upload
+from objstore.runtime.clock import Clock
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.concurrency.time_slice import each_of, json_of
+from objstore.runtime.disk.devices import Devices, Reserve
+from objstore.runtime.disk.errors import disk_errors
+from objstore.wire import shard_range
+from objstore.wire.replication import change_tokens
+from objstore.wire.replication import replicate_database as wire
+from objstore.wire.replication.replicate_database import Piece
+
+BODY_BYTES_MAX = 256 * 1024 * 1024
+"""The limit for one REPLICATE body. A merge_items request of 8,000 rows with the longest names stays far below it."""
+
+_MERGED_AT_A_TIME = 1000
+"""The number of rows that are prepared in Python, under the interpreter's lock, before SQLite runs."""
+
+_HASH = re.compile(r"[0-9a-f]{32}\Z")
+
+Operation = Callable[[Database, list[Any], Timestamp], Response]
+
+
+def replicate(
+    databases: Databases, devices: Devices, clock: Clock, request: Request, secrets: HashSecrets, reserve: Reserve
+) -> Response:
+    """Serves one REPLICATE request. Raises DeviceUnavailable, BadRequest and the errors of the brokers.
+
+    secrets: Used to verify that a received file belongs to the account or container that its path stands for.
+    reserve: The free space that uploads must leave.
+    """
+    if change_tokens.is_question(request.header):
+        return in_sync_cache.answer(
+            request, partial(_stamps, databases, devices, clock, request.backend_path(2, 2).device)
+        )
+    device, partition, hash_hex = _path(request)
+    device_path = devices.path(device)
+    if (piece := Piece.of(request.header)) is not None:
+        return upload.receive(databases, device_path, reserve, piece, request)
+    name, arguments = _call(request)
+    operation = _OPERATIONS.get(name)
+    if operation is None or (name in _CONTAINERS_ONLY and databases.kind.datadir == ACCOUNTS):
+        raise BadRequest(f"Unknown operation {name!r}")
+    if not _HASH.match(hash_hex) or not (partition.isascii() and partition.isdigit()):
+        return _missing()
+    database = databases.at(device_path, partition, hash_hex)
+    # The sender gets 507 as soon as the drive is out of service. A write that has started completes in the background.
+    check = partial(databases.threads.check, device_path)
+    if name in _INSTALLERS:
+        with disk_errors(device):
+            unless_stalled(partial(_check_received, database, arguments, secrets), check)
+    stamp = None
+    if change_tokens.is_wanted(request.header):
+        # Read the token first, so that the next token check reveals any change made during this request.
+        (stamp,) = _stamps(databases, devices, clock, device, (int(partition),))
+    try:
+        with disk_errors(device):
+            response = unless_stalled(partial(operation, database, arguments, clock.now()), check)
+    except NotFound:
+        return _missing()
+    if stamp is not None:
+        response.headers[change_tokens.STAMP] = stamp.hex()
+    return response
+
+
+def _stamps(
+    databases: Databases, devices: Devices, clock: Clock, device: str, partitions: Sequence[int]
+) -> list[bytes]:
+    path = devices.path(device)
+    return databases.threads.read(path, on_disk.stamps, path, databases.kind.datadir, partitions, clock.now().seconds)
+
+
+def _sync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    remote = _remote_state(arguments)
+    state = ContainerBroker(database).state().sharding if database.location.datadir != ACCOUNTS else ""
+    datadir = database.location.datadir
+    if database.read(lambda connection: inbound.is_behind(connection, datadir, remote)):
+        database.write(lambda connection: inbound.take_over(connection, datadir, remote, now.internal))
+        _update_sync_link(database)
+    reply = database.read(lambda connection: inbound.sync_reply(connection, datadir, remote.id, state))
+    return Response(HTTPStatus.OK, {"content-type": "text/html; charset=UTF-8"}, json.dumps(reply).encode())
+
+
+def _merge_items(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    items, sender = _arguments(arguments, 2)
+    _check_list(items)
+    is_account = database.location.datadir == ACCOUNTS
+    point = max((wire.row_id(row_id_of(item)) for item in items if isinstance(item, dict)), default=-1)
+    to_row: Callable[[Any], Any] = container_row_of if is_account else object_row_of
+    rows = each_of(to_row, items)
+    merge: Callable[[Any, Any], None] = merge_container_rows if is_account else merge_object_rows
+
+    def change(connection: Any) -> None:
+        # Merge in index order, so that each page of the index is visited once.
+        in_order = sorted(rows, key=attrgetter("name"))
+        for start in range(0, len(rows), _MERGED_AT_A_TIME):
+            merge(connection, in_order[start : start + _MERGED_AT_A_TIME])
+        if point >= 0:
+            raise_sync_points(connection, [(wire.text(sender), point)])
+
+    wire.text(sender)
+    database.write(change)
+    return plain(HTTPStatus.ACCEPTED)
+
+
+def _merge_syncs(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    (items,) = _arguments(arguments, 1)
+    _check_list(items)
+    points = []
+    for item in items:
+        if not isinstance(item, dict) or not isinstance(item.get("sync_point"), int):
+            raise BadRequest("Invalid sync point")
+        points.append((wire.text(item.get("remote_id")), wire.row_id(item["sync_point"])))
+    database.write(lambda connection: raise_sync_points(connection, points))
+    return plain(HTTPStatus.ACCEPTED)
+
+
+def _complete_rsync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    received, final_name = _received_file(database, arguments)
+    if not inbound.install(database, received, final_name):
+        return _missing()
+    _update_sync_link(database)
+    return plain(HTTPStatus.NO_CONTENT)
+
+
+def _rsync_then_merge(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    received, _ = _received_file(database, arguments)
+    if not inbound.install_merged(database, received, now.internal):
+        return _missing()
+    _update_sync_link(database)
+    return plain(HTTPStatus.NO_CONTENT)
+
+
+def _merge_shard_ranges(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    items, _ = _arguments(arguments, 2)
+    _check_list(items)
+    ContainerBroker(database).merge_shard_ranges([shard_range.shard_range_of(item) for item in items])
+    return plain(HTTPStatus.ACCEPTED)
+
+
+def _get_shard_ranges(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    found = database.read(
+        lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True), fresh=False
+    )
+    body = shard_range.encode(found)
+    return Response(HTTPStatus.OK, {"content-type": "application/json"}, body)
+
+
+def _update_sync_link(database: Database) -> None:
+    """Updates the container sync link, because replication may have enabled or disabled container sync."""
+    if database.location.datadir != ACCOUNTS:
+        ContainerBroker(database).settle_sync_link()
+
+
+_OPERATIONS: dict[str, Operation] = {
+    "sync": _sync,
+    "merge_items": _merge_items,
+    "merge_syncs": _merge_syncs,
+    "complete_rsync": _complete_rsync,
+    "rsync_then_merge": _rsync_then_merge,
+    "merge_shard_ranges": _merge_shard_ranges,
+    "get_shard_ranges": _get_shard_ranges,
+}
+_INSTALLERS = frozenset({"complete_rsync", "rsync_then_merge"})
+_CONTAINERS_ONLY = frozenset({"merge_shard_ranges", "get_shard_ranges"})
+
+
+def _path(request: Request) -> tuple[str, str, str]:
+    """Parses the path /device/partition/hash, in which the hash takes the position of the account."""
+    path = request.backend_path(3, 3)
+    assert path.account is not None
+    return path.device, path.partition, text_of(path.account)
+
+
+def _call(request: Request) -> tuple[str, list[Any]]:
+    body = request.body.read(BODY_BYTES_MAX + 1)
+    if len(body) > BODY_BYTES_MAX:
+        raise BodyTooLarge(BODY_BYTES_MAX)
+    return wire.decode(body, json_of)
+
+
+def _remote_state(arguments: list[Any]) -> wire.State:
+    fields = wire.fields_of(arguments)
+    try:
+        return wire.state_of(fields, meta.parse(fields.get("metadata")))
+    except (ValueError, TypeError, KeyError) as error:
+        raise BadRequest(f"Invalid sync: {error}") from None
+
+
+def _received_file(database: Database, arguments: list[Any]) -> tuple[str, str | None]:
+    """Returns the path of the received file and its final name. Both come from the network, and must not leave their
+    directories."""
+    if not 1 <= len(arguments) <= 2:
+        raise BadRequest("expected the name of a file")
+    name = wire.temporary_name(arguments[0])
+    final_name = wire.text(arguments[1]) if len(arguments) == 2 else None
+    location = database.location
+    if final_name is not None and not re.fullmatch(rf"{location.hash}(_[0-9]{{10}}\.[0-9]{{5}})?\.db", final_name):
+        raise BadRequest(f"{final_name!r} is not the name of this database")
+    return f"{location.device_path}/tmp/{name}", final_name
+
+
+def _check_received(database: Database, arguments: list[Any], secrets: HashSecrets) -> None:
+    """Rejects and removes a received file that is corrupt or belongs to another database."""
+    path, _ = _received_file(database, arguments)
+    location, fs = database.location, database.shared.fs
+
+    def check() -> str:
+        problem = arrived_problem(path, secrets, location.hash)
+        if problem:
+            fs.unlink(path)
+        return problem
+
+    problem = database.shared.threads.run(location.device_path, check) if database.look(os.path.lexists, path) else ""
+    if problem:
+        database.shared.logger.error("hash=%s file=%r reason=%r: rejected a peer's file", location.hash, path, problem)
+        raise BadRequest(f"the file is refused: {problem}")
+
+
+def _arguments(arguments: list[Any], count: int) -> list[Any]:
+    if len(arguments) != count:
+        raise BadRequest(f"expected {count} arguments, not {len(arguments)}")
+    return arguments
+
+
+def _check_list(value: Any) -> None:
+    if not isinstance(value, list):
+        raise BadRequest("expected a list")
+
+
+def _missing() -> Response:
+    return plain(HTTPStatus.NOT_FOUND, "No such database")

@@ -1,0 +1,105 @@
+"""Permanent removal of a database from a drive, after a handoff has been reverted or long after the database's
+deletion.
+
+The removal runs under the directory's lock, after a final check that nothing has changed since the other replicas
+confirmed their state. A row that arrived in between prevents it, as does any other doubt. A request that was waiting
+for the lock then finds no database, and gets 404.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+
+from objstore.db.connection import connect, patiently
+from objstore.db.database import Database
+from objstore.db.location import Location
+from objstore.db.pending import records
+from objstore.db.replication.outbound import local_state
+from objstore.runtime.disk.fs import Fs
+
+_LEFTOVERS = (".db.pending", ".db-journal")
+
+
+def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> bool:
+    """Durably removes a database if its LocalState.fingerprint still matches. Returns False if it has changed.
+
+    Raises LockTimeout, OSError or sqlite3.Error.
+    """
+    location, fs = database.location, database.shared.fs
+
+    def remove() -> bool:
+        files = location.files()
+        if len(files) != 1 or records.size(location.pending_path):
+            return False
+        connection = patiently(lambda: connect(files[0]), time.sleep)
+        try:
+            if patiently(lambda: local_state(connection, location.datadir), time.sleep).fingerprint != fingerprint:
+                return False
+        finally:
+            connection.close()
+        fs.unlink(files[0])
+        fs.sync_directory(location.directory)
+        _remove_directories(fs, location)
+        return True
+
+    return database.locked(remove)
+
+
+def remove_empty(database: Database) -> bool:
+    """Removes the directories of a database that no longer exists. Returns False if they hold data after all.
+
+    Raises LockTimeout or OSError.
+    """
+    location = database.location
+
+    def remove() -> bool:
+        if location.files() or records.size(location.pending_path):
+            return False
+        _remove_directories(database.shared.fs, location)
+        return True
+
+    try:
+        return database.locked(remove)
+    except FileNotFoundError:
+        return True
+
+
+def _remove_directories(fs: Fs, location: Location) -> None:
+    """Removes leftover files and empty directories, under the directory's lock.
+
+    The lock file is the last file to be removed. A process that waits for the lock notices the removal (Fs.lock).
+    """
+    for suffix in _LEFTOVERS:
+        fs.unlink(f"{location.directory}/{location.hash}{suffix}")
+    fs.unlink(location.lock_path)
+    directory = location.directory
+    for _ in ("hash", "suffix", "partition"):
+        if not fs.remove_directory(directory):
+            return
+        directory = os.path.dirname(directory)
+
+
+def remove_old_copies(fs: Fs, location: Location, before_s: float) -> int:
+    """Removes the *.tmp files that were last modified before the Unix time `before_s`, and returns their number.
+    Blocks.
+
+    A crash leaves such files behind, from a snapshot or from the creation of a database.
+    """
+    removed = 0
+    try:
+        names = os.listdir(location.directory)
+    except (FileNotFoundError, NotADirectoryError):
+        return 0
+    for name in names:
+        path = f"{location.directory}/{name}"
+        if name.endswith((".tmp", ".tmp-journal")) and _changed_s(path) < before_s:
+            removed += fs.unlink(path)
+    return removed
+
+
+def _changed_s(path: str) -> float:
+    try:
+        return os.stat(path).st_mtime
+    except FileNotFoundError:
+        return float("inf")

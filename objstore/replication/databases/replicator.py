@@ -1,0 +1,494 @@
+"""The replicator of account and container databases, which pushes every database on this node's drives to its replicas.
+
+Both database types share this engine (account/passes/replicate.py, container/passes/replicate.py), and ReplicationHooks
+holds the differences. All of a drive's partitions that are cached as in sync form one job, which checks their change
+tokens with each peer (replication/in_sync_cache.py). In the other partitions, each database is one job:
+
+- A database on a primary is pushed to the other primaries. If a primary's drive is unavailable, the next handoff is
+  used instead.
+- A database on a handoff is pushed to all primaries, and removed after each has confirmed that it has everything.
+- A database that was deleted long ago is removed once no other replica has newer data. It is never sent to a replica
+  that has already removed it.
+
+A peer that is down or sends an invalid response counts as a failure, and is retried in the next pass. See
+doc/formats/rings.md and doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import logging
+import sqlite3
+from collections import Counter, deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Protocol
+
+from objstore.consistency.sync_state import WITHOUT_VOTE
+from objstore.core.change_tokens import UNSETTLED, is_same
+from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
+from objstore.core.timestamp import Timestamp
+from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.db import on_disk
+from objstore.db.database import Database, Databases
+from objstore.db.location import Location
+from objstore.db.maintenance.reclaim import Cutoffs, reclaim
+from objstore.db.replication import outbound
+from objstore.db.replication.outbound import LocalState
+from objstore.peers.database_replication import Place
+from objstore.replication.backfill import CatchingUp, Lacking
+from objstore.replication.databases.plan import Fate, may_reclaim, may_remove_handoff
+from objstore.replication.databases.removal import remove_empty, remove_old_copies, remove_unchanged
+from objstore.replication.databases.sender import Report, Sender
+from objstore.replication.in_sync_cache import LIFE_S, Agreements
+from objstore.replication.scrub import Patrol
+from objstore.ring.local import is_named_here, local_devices
+from objstore.ring.model import Device, Node, Ring
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.devices import Devices
+
+_STATS = ("success", "diff", "no_change", "rsync", "remove", "empty", "rows")
+"""The counters that recon shows, by Swift's names.
+
+diff: Exchanges that sent rows.
+no_change: Exchanges with nothing to send.
+rsync: Whole files sent, by any method.
+remove: Databases removed.
+empty: Empty directories removed.
+"""
+_CALLS_PER_DATABASE = 5
+"""The number of system calls that the scrubber is charged for one database."""
+STAND_INS_MAX = 1
+"""The number of handoffs that receive a database in one pass, in place of one primary whose drive is unavailable."""
+
+
+@dataclass(slots=True)
+class Together:
+    """The progress of one partition's databases in one pass.
+
+    stamp: The partition's change token from before the first database was read.
+    left: The number of databases that remain.
+    contents: The value of on_disk.contents() at the same time as `stamp`.
+    others: The tokens that the peers returned.
+    is_equal: Whether all databases so far were identical on all replicas.
+    """
+
+    agreements: Agreements
+    partition: int
+    stamp: bytes
+    left: int
+    contents: bytes
+    others: dict[int, tuple[Node, bytes]] = field(default_factory=dict)
+    is_equal: bool = True
+
+    def add(self, stamps: Sequence[tuple[Node, bytes]] | None) -> None:
+        """Records a finished database. `stamps` holds the peers' tokens, or is None unless all replicas were
+        identical."""
+        self.left -= 1
+        self.is_equal = self.is_equal and stamps is not None
+        for node, stamp in stamps or ():
+            self.is_equal = is_same(self.others.setdefault(node.id, (node, stamp))[1], stamp) and self.is_equal
+
+    def conclude(self, stamp: bytes) -> None:
+        """Caches the partition as in sync if all its databases matched and `stamp`, its current token, has not
+        changed."""
+        if self.is_equal and is_same(stamp, self.stamp):
+            self.agreements.note(self.partition, stamp, tuple(self.others.values()), self.contents)
+
+
+@dataclass(frozen=True, slots=True)
+class DatabaseJob(Job):
+    """The replication of one database.
+
+    together: None if this drive is not a primary of the database.
+    """
+
+    location: Location
+    together: Together | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CompareJob(Job):
+    """A check of change tokens with the peers.
+
+    partitions: The partitions that are cached as in sync and have not changed locally.
+    suspects: Cached partitions in which the scrubber has found an out-of-band change.
+    """
+
+    path: str
+    partitions: tuple[int, ...]
+    suspects: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CannotRead(Job):
+    """A job that reports an unavailable or unreadable drive."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class CatchUpJob(Job):
+    """The backfill of a drive that may lack data that it has acknowledged."""
+
+    lacking: Lacking
+
+
+ReplicateJob = DatabaseJob | CompareJob | CatchUpJob | CannotRead
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The options of a database replicator.
+
+    reclaim_age_s: The time for which deletions are remembered.
+    handoffs_only: Whether to skip databases for which this drive is a primary.
+    handoff_delete: The number of primaries that must confirm a handoff's database before it is removed. 0 means all.
+    """
+
+    reclaim_age_s: float = 604800.0
+    handoffs_only: bool = False
+    handoff_delete: int = 0
+
+
+class Kindred(Protocol):
+    """The steps of replication that depend on the database type."""
+
+    def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
+        """Prepares a database for sending. Returns other databases on this drive that it changed, which are sent
+        immediately."""
+        ...
+
+    def may_go(self, connection: sqlite3.Connection) -> bool:
+        """Returns whether a database that was deleted long ago has no outstanding work, and so may be removed."""
+        ...
+
+    def settle(self, database: Database) -> None:
+        """Runs after the exchange, during which other replicas may have changed the database or it may have been
+        removed."""
+        ...
+
+
+@dataclass(slots=True)
+class DatabaseReplicator:
+    """The Pass of the account replicator and the container replicator.
+
+    ring: Returns the current ring. It is called for every job.
+    addresses, port: The values by which the ring identifies this node's drives.
+    memory: A directory for state that survives a restart, or None to keep none.
+    catching_up: None if the sync state is not maintained.
+    """
+
+    name: str
+    databases: Databases
+    devices: Devices
+    ring: Callable[[], Ring]
+    addresses: frozenset[str]
+    port: int
+    sender: Sender
+    kindred: Kindred
+    clock: Clock
+    logger: logging.Logger
+    options: Options = field(default_factory=Options)
+    memory: Path | None = None
+    catching_up: CatchingUp | None = None
+    _agreements: dict[str, Agreements] = field(default_factory=dict, init=False)
+    _cached_ring: Ring | None = field(default=None, init=False)
+    _patrol: Patrol[bool] = field(init=False)
+    _changed: deque[tuple[CompareJob, int]] = field(default_factory=deque, init=False)
+
+    def __post_init__(self) -> None:
+        self._patrol = Patrol(self.clock.monotonic)
+
+    def jobs(self, scope: Scope) -> Iterator[ReplicateJob]:
+        ring, datadir = self.ring(), self.databases.kind.datadir
+        self._changed.clear()
+        if ring is not self._cached_ring:  # The new ring may name different replicas.
+            self._cached_ring = ring
+            self._agreements.clear()
+        for name in self._device_names(ring):
+            if not scope.has_device(name):
+                continue
+            try:
+                yield from self._jobs_of(ring, name, self.devices.path(name), scope)
+            except (OSError, DeviceUnavailable) as error:
+                # A directory that is neither in the ring nor a mount point is not a missing drive.
+                if is_named_here(ring, self.addresses, name) or not isinstance(error, DeviceUnavailable):
+                    yield CannotRead(f"{name}/{datadir}", name, str(error))
+
+    def _device_names(self, ring: Ring) -> list[str]:
+        """Returns this node's drives: those in the ring, and those that have left it and whose databases must move.
+
+        Returns none if the ring does not name this node, because the ring may belong to another cluster.
+        """
+        named = local_devices(ring, self.addresses, self.port)
+        if not named:
+            return []
+        left = [name for name in self.devices.all_names() if not is_named_here(ring, self.addresses, name)]
+        return sorted({*named, *left})
+
+    def further_jobs(self) -> Iterator[DatabaseJob | CannotRead]:
+        while self._changed:
+            job, partition = self._changed.popleft()
+            try:
+                self.databases.threads.check(job.path)
+                yield from self._in_partition(job.device, job.path, partition, self._agreements[job.device])
+            except (OSError, DeviceUnavailable) as error:
+                yield CannotRead(f"{job.device}/{self.databases.kind.datadir}/{partition}", job.device, str(error))
+
+    def _jobs_of(
+        self, ring: Ring, device: str, path: str, scope: Scope
+    ) -> Iterator[DatabaseJob | CompareJob | CatchUpJob]:
+        datadir, here = self.databases.kind.datadir, local_devices(ring, self.addresses, self.port).get(device)
+        if here is not None:
+            yield from self._backfill_jobs(ring, device, here.id)
+        found = [partition for partition in on_disk.partitions(path, datadir) if scope.has_partition(partition)]
+        primaries = {partition for partition in found if here is not None and _is_primary(ring, partition, here.id)}
+        # Handoffs go first. They take up space, and may hold the only copy of recent writes.
+        for partition in (partition for partition in found if partition not in primaries):
+            yield from self._in_partition(device, path, partition, None)
+        if self.options.handoffs_only or not primaries:
+            return
+        agreements = self._cache_of(device, ring)
+        equal: list[int] = []
+        others: list[int] = []
+        for partition, stamp in zip(sorted(primaries), self._stamps(path, sorted(primaries)), strict=True):
+            (equal if agreements.holds(partition, stamp) else others).append(partition)
+        if equal:
+            walk = self._patrol.walk(f"{path}/{datadir}", equal, self._scrub_check(path, agreements))
+            suspects = {partition for partition, _ in walk}
+            unchanged = tuple(partition for partition in equal if partition not in suspects)
+            yield CompareJob(f"{device}/{datadir}: unchanged", device, path, unchanged, tuple(suspects))
+        for partition in others:
+            yield from self._in_partition(device, path, partition, agreements)
+
+    def _backfill_jobs(self, ring: Ring, device: str, own: int) -> Iterator[CatchUpJob]:
+        if self.catching_up is None:
+            return
+        try:
+            lacking = self.catching_up.lacking(device, ring, own)
+        except OSError as error:
+            self.logger.warning("device=%r problem=%r: cannot store the sync state", device, str(error))
+            return
+        if lacking is not None:
+            yield CatchUpJob(f"{device}/{self.databases.kind.datadir}: backfill", device, lacking)
+
+    def _cache_of(self, device: str, ring: Ring) -> Agreements:
+        agreements = self._agreements.get(device)
+        if agreements is None:
+            agreements = self._agreements[device] = Agreements(self.clock.monotonic, life_s=self._life_s())
+            if self.memory is not None:
+                agreements.load(self._cache_path(self.memory, device), ring.members)
+        return agreements
+
+    def _cache_path(self, directory: Path, device: str) -> Path:
+        return directory / f"{self.name}-{device}.agreements"
+
+    def _in_partition(
+        self, device: str, path: str, partition: int, agreements: Agreements | None
+    ) -> Iterator[DatabaseJob]:
+        """Yields a job for each database of a partition. `agreements` is None if this drive is not a primary."""
+        (stamp,) = self._stamps(path, (partition,))
+        locations = list(on_disk.locations(path, self.databases.kind.datadir, partition))
+        together = None
+        if agreements is not None:
+            together = Together(agreements, partition, stamp, len(locations), on_disk.contents(locations))
+        for location in locations:
+            key = f"{device}/{location.datadir}/{partition}/{location.hash}"
+            yield DatabaseJob(key, device, location, together)
+
+    def _scrub_check(self, path: str, agreements: Agreements) -> Callable[[int, bool], tuple[bool, int]]:
+        """Returns the scrubber's check for a partition whose content has changed since its comparison, although its
+        token has not."""
+
+        def look(partition: int, is_quick: bool) -> tuple[bool, int]:
+            locations = list(on_disk.locations(path, self.databases.kind.datadir, partition))
+            is_other = on_disk.contents(locations) != agreements.contents(partition)
+            return is_other, _CALLS_PER_DATABASE * len(locations)
+
+        return look
+
+    def _stamps(self, path: str, partitions: Sequence[int]) -> list[bytes]:
+        return on_disk.stamps(path, self.databases.kind.datadir, partitions, self.clock.now().seconds)
+
+    def _life_s(self) -> float:
+        """Returns the lifetime of in-sync entries.
+
+        Deletions are reclaimed only when their database is replicated, which should happen soon after reclaim_age.
+        """
+        return min(LIFE_S, self.options.reclaim_age_s / 7)
+
+    def run(self, job: ReplicateJob) -> Counts:
+        if isinstance(job, CannotRead):
+            self.logger.error("device=%s problem=%r: the drive's databases are not replicated", job.device, job.reason)
+            return {FAILURES: 1}
+        if isinstance(job, CompareJob):
+            return self._compare(job)
+        if isinstance(job, CatchUpJob):
+            return self._backfill(job)
+        stamps: list[tuple[Node, bytes]] = []
+        counts = self.replicate(job.location, stamps)
+        if job.together is not None:
+            job.together.add(stamps if counts.get("equal") else None)
+            if not job.together.left:
+                path = job.location.device_path
+                (now,) = self.databases.threads.read(path, self._stamps, path, (job.together.partition,))
+                job.together.conclude(now)
+        return counts
+
+    def _backfill(self, job: CatchUpJob) -> Counts:
+        assert self.catching_up is not None, "else there is no such job"
+        try:
+            run = partial(self.databases.threads.run, self.devices.path(job.device))
+            return {WITHOUT_VOTE: self.catching_up.catch_up(job.device, job.lacking, run)}
+        except OSError as error:
+            self.logger.warning("job=%r problem=%r: backfill failed", job.key, str(error))
+            return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
+
+    def _compare(self, job: CompareJob) -> Counts:
+        """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
+        found = self._agreements[job.device].compare(job.partitions, self.sender.peers.stamps)
+        for failure in found.failures:
+            self.logger.warning("job=%r problem=%r: not replicated", job.key, failure.reason)
+        for partition in job.suspects:
+            # Change the token, so that the peers compare the partition too.
+            location = Location(job.path, self.databases.kind.datadir, str(partition), "")
+            self.databases.threads.run_short(job.path, location.note_change)
+        self._changed.extend((job, partition) for partition in sorted({*found.changed, *job.suspects}))
+        return {"unchanged": len(job.partitions) - len(found.changed), FAILURES: len(found.failures)}
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        if self.memory is not None:
+            for device, agreements in self._agreements.items():
+                with suppress(OSError):
+                    self.databases.threads.run(device, agreements.save, self._cache_path(self.memory, device))
+        counts = report.counts
+        stats = {"attempted": report.job_count, "start": report.started_s, "failure": counts.get(FAILURES, 0)}
+        return {
+            "replication_time": report.elapsed_s,
+            "replication_last": report.started_s + report.elapsed_s,
+            "replication_stats": {**stats, **{name: counts.get(name, 0) for name in _STATS}},
+        }
+
+    def replicate(self, location: Location, stamps: list[tuple[Node, bytes]] | None = None) -> Counts:
+        """Replicates one database.
+
+        stamps: Receives the tokens of the peers whose replicas are identical. If all are, the counter "equal" is
+        incremented.
+        """
+        counts: Counter[str] = Counter()
+        database = Database(self.databases, location)
+        try:
+            self._replicate(database, counts, [] if stamps is None else stamps)
+        except NotFound:
+            pass  # The database was removed meanwhile, or only leftovers remain.
+        except Corrupt:
+            counts["quarantined"] += 1  # The other replicas restore the database.
+            counts[FAILURES] += 1
+        except (DomainError, OSError, sqlite3.Error) as error:
+            self.logger.warning("hash=%s device=%r problem=%s: database skipped", location.hash, location.device, error)
+            counts[FAILURES] += 1
+        return dict(counts)
+
+    def _replicate(self, database: Database, counts: Counter[str], stamps: list[tuple[Node, bytes]]) -> None:
+        location = database.location
+        before = self._reclaim_cutoff()
+        self.databases.threads.run(location.device_path, remove_old_copies, self.databases.fs, location, before.seconds)
+        if not database.exists:
+            if remove_empty(database):
+                counts["empty"] += 1
+            return
+        counts["rows_reclaimed"] += reclaim(database, self.clock.now(), self.options.reclaim_age_s)
+        state = self._state(database)
+        more = self.kindred.prepare(database, state)
+        if more:
+            state = self._state(database)
+        self._send(database, state, before, counts, stamps)
+        self.kindred.settle(database)
+        for other in more:
+            counts.update(self.replicate(other))
+
+    def _state(self, database: Database) -> LocalState:
+        datadir = database.location.datadir
+        database.flush()
+        return database.read(lambda connection: outbound.local_state(connection, datadir))
+
+    def _send(
+        self,
+        database: Database,
+        state: LocalState,
+        before: Timestamp,
+        counts: Counter[str],
+        stamps: list[tuple[Node, bytes]],
+    ) -> None:
+        """Sends the database to all other primaries, and then removes it if that is allowed."""
+        ring, location = self.ring(), database.location
+        partition = ring.partition(bytes.fromhex(location.hash))
+        here = local_devices(ring, self.addresses, self.port).get(location.device)
+        is_primary = here is not None and partition == int(location.partition) and _is_primary(ring, partition, here.id)
+        others = [node for node in ring.members(partition) if not is_primary or here is None or node.id != here.id]
+        is_reclaimable = self._is_reclaimable(database, state, before)
+        handoffs = _others(ring.handoffs(partition), here) if is_primary and not is_reclaimable else iter(())
+        statuses = []
+        for node in others:
+            place = Place(node, partition, location.hash)
+            is_far = here is not None and here.region != node.region
+            report = self.sender.send(
+                database, state, place, is_handoff=not is_primary, may_create=not is_reclaimable, is_far=is_far
+            )
+            statuses.append(report.fate)
+            if report.stamp != UNSETTLED:
+                stamps.append((node, report.stamp))
+            self._count(report, place, counts)
+            if report.fate is Fate.UNMOUNTED:
+                self._send_to_handoff(database, state, handoffs, place, counts)
+        counts["equal"] += is_primary and len(stamps) == len(others)
+        is_reclaimed = is_reclaimable and may_reclaim(statuses, len(others))
+        is_handed_back = not is_primary and may_remove_handoff(statuses, len(others), self.options.handoff_delete)
+        if is_reclaimed or is_handed_back:
+            # Any change since the exchange began, by a peer or by a client, prevents the removal.
+            counts["remove"] += remove_unchanged(database, state.fingerprint)
+
+    def _send_to_handoff(
+        self, database: Database, state: LocalState, handoffs: Iterator[Node], place: Place, counts: Counter[str]
+    ) -> None:
+        for node in islice(handoffs, STAND_INS_MAX):
+            handoff = replace(place, node=node)
+            self._count(self.sender.send(database, state, handoff), handoff, counts)
+
+    def _count(self, report: Report, place: Place, counts: Counter[str]) -> None:
+        counts["rows"] += report.rows
+        counts["rsync"] += report.files
+        counts["diff"] += bool(report.rows)
+        counts["no_change"] += report.fate is Fate.CONFIRMED and not report.rows
+        if report.fate in (Fate.FAILED, Fate.UNMOUNTED):
+            counts[FAILURES] += 1
+            self.logger.warning("hash=%s peer=%s problem=%r: not replicated", place.hash, place, report.reason)
+        else:
+            counts["success"] += 1
+
+    def _is_reclaimable(self, database: Database, state: LocalState, before: Timestamp) -> bool:
+        """Returns whether the database was deleted so long ago that it may be reclaimed."""
+        if not state.is_deleted or not "0" < state.delete_timestamp < before.internal:
+            return False
+        datadir = database.location.datadir
+        return database.read(
+            lambda connection: not outbound.has_rows(connection, datadir) and self.kindred.may_go(connection),
+            fresh=False,
+        )
+
+    def _reclaim_cutoff(self) -> Timestamp:
+        return Cutoffs.of(self.clock.now(), self.options.reclaim_age_s).deleted
+
+
+def _is_primary(ring: Ring, partition: int, device_id: int) -> bool:
+    if partition >= ring.partition_count:
+        return False
+    return any(node.id == device_id for node in ring.members(partition))
+
+
+def _others(nodes: Iterator[Node], here: Device | None) -> Iterator[Node]:
+    return (node for node in nodes if here is None or node.id != here.id)

@@ -1,0 +1,290 @@
+"""The sending side of database replication, which brings one remote replica up to date.
+
+    sync ─┬─ 404: the whole file (complete_rsync); a peer that refuses files gets an empty database and then rows
+          └─ 200: the peer's newer state is merged locally; shard ranges are exchanged; then
+                equal, or all merged      nothing
+                far behind                the whole file (rsync_then_merge)
+                otherwise                 merge_items …, merge_syncs; the outgoing sync point is recorded
+
+Each replica does this for the others, so after a round all have the same rows. Every step can be repeated or
+interrupted, because a sync point is raised only after its rows are durable on the peer. See doc/formats/databases.md.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.core.change_tokens import UNSETTLED
+from objstore.core.errors import DomainError
+from objstore.core.policy import Policies
+from objstore.core.timestamp import Timestamp
+from objstore.db.container import shards
+from objstore.db.database import Database
+from objstore.db.location import CONTAINERS
+from objstore.db.replication import inbound, outbound
+from objstore.db.replication.outbound import LocalState
+from objstore.db.sync_points import OUTGOING, raise_sync_points
+from objstore.peers.database_replication import DatabasePeers, Done, Missing, Place, Replica
+from objstore.peers.failure import NodeFailure
+from objstore.replication.databases.file_transfer import Files
+from objstore.replication.databases.plan import Fate, InSync, SendFile, SendRows, Side, may_send_rows, plan
+from objstore.runtime.clock import Clock
+from objstore.wire.request import of_policy
+
+_REMOVED = "the peer's database was removed during the exchange"
+_QUICK_S = 0.5
+"""A merge_items request that takes less than this time may be followed by a larger one. Otherwise the size is
+halved."""
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """The limits on the rows sent to one peer.
+
+    per_diff: The number of rows in one merge_items request.
+    max_diffs: The multiple of per_diff that one peer receives in one pass, at most.
+    growth_max: The multiple of per_diff that a fast objstore server receives in one request, at most.
+
+    Names are scattered over the index. In a larger transaction more of them share a page, which is written and synced
+    only once. A server that pushes rows itself must also serve clients while it reads them, so it sends no more than
+    per_diff.
+    """
+
+    per_diff: int = 1000
+    max_diffs: int = 100
+    growth_max: int = 1
+
+
+@dataclass(slots=True)
+class Report:
+    """The result of an exchange with one peer.
+
+    rows, files: The numbers sent.
+    reason: The error, or "".
+    stamp: The change token of the peer's partition if the peer had the same rows, and UNSTABLE otherwise.
+    has_ranges_only: Whether the peer is BEHIND only by rows that go to shards and are not sent to replicas.
+    """
+
+    fate: Fate
+    rows: int = 0
+    files: int = 0
+    reason: str = ""
+    stamp: bytes = UNSETTLED
+    has_ranges_only: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Sender:
+    peers: DatabasePeers
+    files: Files
+    policies: Policies
+    clock: Clock
+    limits: Limits = Limits()
+
+    def send(
+        self,
+        database: Database,
+        state: LocalState,
+        place: Place,
+        *,
+        is_handoff: bool = False,
+        may_create: bool = True,
+        is_far: bool = False,
+    ) -> Report:
+        """Brings the peer up to `state`, which the caller has just read from the database.
+
+        is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
+        may_create: Whether to create the database on a peer that lacks it.
+        """
+        exchange = _Exchange(self, database, state, place, is_handoff, is_far)
+        try:
+            return exchange.run(may_create)
+        except DomainError as error:  # The local file is locked, full or has just been quarantined.
+            return exchange.failed(str(error))
+
+
+@dataclass(slots=True)
+class _Exchange:
+    """One exchange of one database with one peer."""
+
+    sender: Sender
+    database: Database
+    state: LocalState
+    place: Place
+    is_handoff: bool
+    is_far: bool
+    rows: int = 0
+    files: int = 0
+
+    def run(self, may_create: bool) -> Report:
+        response = self._sync()
+        if isinstance(response, Missing):
+            return self._create() if may_create else self._report(Fate.ABSENT)
+        report = self._update_peer(response)
+        if isinstance(response, Replica) and report.fate is Fate.CONFIRMED and response.state.hash == self.state.hash:
+            report.stamp = response.stamp
+        return report
+
+    def failed(self, reason: str, is_unmounted: bool = False) -> Report:
+        return Report(Fate.UNMOUNTED if is_unmounted else Fate.FAILED, self.rows, self.files, reason)
+
+    def _report(self, fate: Fate) -> Report:
+        return Report(fate, self.rows, self.files)
+
+    def _sync(self) -> Replica | Missing | NodeFailure:
+        is_container = self.database.location.datadir == CONTAINERS
+        with_policy = is_container and len(self.sender.policies) > 1
+        response = self.sender.peers.sync(self.place, self.state.sync_arguments(with_policy), self.state.names)
+        if isinstance(response, Replica) and is_container:
+            index = response.state.policy_index
+            if index is None or self.sender.policies.by_index(index) is None:
+                return NodeFailure(f"the peer reports storage policy {index}, which this cluster does not have")
+        return response
+
+    def _create(self) -> Report:
+        """Creates the database on a peer that lacks it."""
+        files = self.database.files()
+        if not files:
+            return self.failed("the local database was removed during the exchange")
+        # During sharding the older file has the rows. The peer's own sharder creates the newer file.
+        sender_id = self.state.id
+        if len(files) > 1:
+            sender_id = self.database.read(
+                lambda connection: outbound.local_state(connection, CONTAINERS).id, path=files[0], fresh=False
+            )
+        response = self._send_file(files[0], sender_id, is_merge=False)
+        if isinstance(response, Done):
+            return self._report(Fate.BEHIND)
+        if isinstance(response, NodeFailure) and response.is_unmounted:
+            return self.failed(response.reason, is_unmounted=True)
+        made = self.sender.peers.put(self.place, "/" + "/".join(filter(None, self.state.names)), self._put_headers())
+        if isinstance(made, NodeFailure):
+            return self.failed(made.reason, made.is_unmounted)
+        return self._update_peer(self._sync(), with_file=False)
+
+    def _put_headers(self) -> list[tuple[str, str]]:
+        put = self.state.put_timestamp
+        timestamp = put if Timestamp.parse(put).is_set() else self.state.created_at
+        headers = [("X-Timestamp", timestamp)]
+        if self.state.container is not None:
+            headers.append(of_policy(self.state.policy_index))
+        return headers
+
+    def _update_peer(self, response: Replica | Missing | NodeFailure, with_file: bool = True) -> Report:
+        """Updates a peer that has the database, given its response to `sync`."""
+        if isinstance(response, NodeFailure):
+            return self.failed(response.reason, response.is_unmounted)
+        if isinstance(response, Missing):
+            return self._report(Fate.ABSENT)
+        self._merge_remote_state(response)
+        if self.state.shard_max_row >= 0 or response.shard_max_row >= 0:
+            problem = self._exchange_ranges(response)
+            if problem:
+                return self.failed(problem)
+            if not self._has_rows_for_replicas():
+                # The rows go to the shards, so a replica is complete when it has the shard ranges.
+                has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
+                is_converged = not has_rows and len(self.database.files()) == 1
+                report = self._report(Fate.CONFIRMED if is_converged else Fate.BEHIND)
+                report.has_ranges_only = not is_converged
+                return report
+        return self._send(response, with_file)
+
+    def _merge_remote_state(self, response: Replica) -> None:
+        database, datadir, remote = self.database, self.database.location.datadir, response.state
+        if database.read(lambda connection: inbound.is_behind(connection, datadir, remote), fresh=False):
+            now = self.sender.clock.now().internal
+            database.write(lambda connection: inbound.take_over(connection, datadir, remote, now))
+
+    def _exchange_ranges(self, response: Replica) -> str:
+        """Exchanges shard ranges in both directions. Returns the error, or ""."""
+        peers, place = self.sender.peers, self.place
+        if response.shard_max_row >= 0:
+            theirs = peers.shard_ranges(place)
+            if not isinstance(theirs, list):
+                return theirs.reason if isinstance(theirs, NodeFailure) else "the peer no longer has shard ranges"
+            if theirs:
+                self.database.write(lambda connection: shards.merge_ranges(connection, theirs))
+        ours = self.database.read(
+            lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True), fresh=False
+        )
+        if not ours:
+            return ""
+        reply = peers.merge_shard_ranges(place, ours, self.state.id)
+        return "" if isinstance(reply, Done) else getattr(reply, "reason", _REMOVED)
+
+    def _has_rows_for_replicas(self) -> bool:
+        return self.database.read(
+            lambda connection: may_send_rows(shards.own_range(connection), bool(shards.read_ranges(connection))),
+            fresh=False,
+        )
+
+    def _send(self, response: Replica, with_file: bool) -> Report:
+        state, limits = self.state, self.sender.limits
+        ours, theirs = Side(state.max_row, state.hash), Side(response.state.max_row, response.state.hash)
+        # The outgoing sync point is needed only if the rows differ.
+        pushed = -1 if self.is_handoff or ours.hash == theirs.hash else self._pushed(response.state.id)
+        todo = plan(ours, theirs, response.point, pushed, per_diff=limits.per_diff, max_diffs=limits.max_diffs)
+        if isinstance(todo, InSync):
+            return self._report(Fate.CONFIRMED)
+        if isinstance(todo, SendFile):
+            current = self.database.current()
+            if with_file and current is not None:
+                sent = self._send_file(current, state.id, is_merge=True)
+                if isinstance(sent, Done):
+                    return self._report(Fate.BEHIND)
+            after = max(response.point, pushed)
+            todo = SendRows(after if after <= state.max_row else -1, limits.per_diff * limits.max_diffs)
+        return self._send_rows(response, todo)
+
+    def _send_rows(self, response: Replica, todo: SendRows) -> Report:
+        peers, clock, least = self.sender.peers, self.sender.clock, self.sender.limits.per_diff
+        after, sent, batch_rows = todo.after, 0, least
+        while after < self.state.max_row:
+            if sent >= todo.count_max:
+                return self._report(Fate.BEHIND)
+            rows = self._rows_after(after, min(batch_rows, todo.count_max - sent))
+            if not rows:
+                break
+            started_s = clock.monotonic()
+            reply = peers.merge_items(self.place, rows, self.state.id)
+            is_quick = response.is_ours and clock.monotonic() - started_s < _QUICK_S
+            if is_quick:
+                batch_rows = min(batch_rows * 2, least * self.sender.limits.growth_max)
+            else:
+                batch_rows = max(batch_rows // 2, least)
+            if not isinstance(reply, Done):
+                return self.failed(getattr(reply, "reason", _REMOVED))
+            after, sent, self.rows = rows[-1]["ROWID"], sent + len(rows), self.rows + len(rows)
+        points = [{"remote_id": remote_id, "sync_point": point} for remote_id, point in self.state.followed]
+        reply = peers.merge_syncs(self.place, points)
+        if not isinstance(reply, Done):
+            return self.failed(getattr(reply, "reason", _REMOVED))
+        self.database.write(
+            lambda connection: raise_sync_points(connection, [(response.state.id, self.state.max_row)], OUTGOING)
+        )
+        return self._report(Fate.CONFIRMED)
+
+    def _pushed(self, remote_id: str) -> int:
+        return self.database.read(lambda connection: outbound.pushed(connection, remote_id), fresh=False)
+
+    def _rows_after(self, row_id: int, count: int) -> list[dict[str, Any]]:
+        datadir = self.database.location.datadir
+        return self.database.read(
+            lambda connection: outbound.rows_after(connection, datadir, row_id, count), fresh=False
+        )
+
+    def _send_file(self, path: str, sender_id: str, *, is_merge: bool) -> Done | Missing | NodeFailure:
+        response = self.sender.files.send(
+            self.database, path, sender_id, self.place, is_merge=is_merge, is_far=self.is_far
+        )
+        if isinstance(response, Done):
+            self.files += 1
+        else:
+            reason = response.reason if isinstance(response, NodeFailure) else "the peer did not install the file"
+            self.database.shared.logger.warning(
+                "peer=%s file=%r problem=%r: whole database not sent", self.place, os.path.basename(path), reason
+            )
+        return response

@@ -1,0 +1,1 @@
+"""Replication of objects: planning, digest exchange, and transfer by ssync or rsync."""

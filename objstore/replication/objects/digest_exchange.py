@@ -1,0 +1,72 @@
+"""Digest exchange, which finds the partitions that match on all primaries with one request per peer
+(wire/replication/summaries.py).
+
+Any partition that is not found to match, for whatever reason, is then compared individually.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from objstore.core.errors import DomainError
+from objstore.ring.model import Node
+from objstore.runtime.clock import Clock
+from objstore.storage.engine import Engine
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.wire.replication.summaries import Summary
+
+PATIENCE_S = 2.0
+"""The time after which no further partition is summarised. Uncached partitions could otherwise exceed the caller's
+timeout."""
+
+
+class Alike(NamedTuple):
+    """The change tokens of a partition whose replicas all match."""
+
+    own: bytes
+    others: Sequence[tuple[Node, bytes]]
+
+
+def summarise(
+    engine: Engine, places: PartitionPlaces, clock: Clock, device: str, policy_index: int, partitions: Sequence[int]
+) -> dict[int, Summary]:
+    """Returns the summaries of the leading partitions, up to the time budget or the first unreadable one.
+
+    Blocks, so it must run in a native thread.
+    """
+    found = {}
+    until_s = clock.monotonic() + PATIENCE_S
+    try:
+        stamps = places.stamps(device, policy_index, partitions, clock.now().seconds)
+        for partition, stamp in zip(partitions, stamps, strict=True):
+            found[partition] = Summary.of(stamp, engine.hashes(device, policy_index, str(partition), relist=True))
+            if clock.monotonic() > until_s:
+                break
+    except (DomainError, OSError):
+        pass  # The individual comparison of that partition reports the error.
+    return found
+
+
+def survey(
+    own: Mapping[int, Summary],
+    peers: Mapping[int, Sequence[Node]],
+    ask: Callable[[Node, Sequence[int]], Mapping[int, Summary]],
+) -> dict[int, Alike]:
+    """Returns the partitions whose digests match on all peers.
+
+    own, peers: The local summaries and the other primaries, by partition.
+    ask: Requests summaries from a peer, which may return only some of them.
+    """
+    shared: dict[int, tuple[Node, list[int]]] = {}
+    for partition in own:
+        for node in peers[partition]:
+            shared.setdefault(node.id, (node, []))[1].append(partition)
+    received = {number: ask(node, partitions) for number, (node, partitions) in shared.items()}
+    matching = {}
+    for partition, summary in own.items():
+        others = [(node, received[node.id].get(partition)) for node in peers[partition]]
+        stamps = [(node, other.stamp) for node, other in others if other and other.digest == summary.digest]
+        if len(stamps) == len(others):
+            matching[partition] = Alike(summary.stamp, stamps)
+    return matching

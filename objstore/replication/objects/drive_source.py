@@ -1,0 +1,94 @@
+"""The source of an ssync session: the files of a local partition, read in the threads of their drive."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from objstore.core.hashing import HashSecrets
+from objstore.daemon.pace import Pace
+from objstore.replication.objects.ssync_sender import BLOCK_BYTES, Subject
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.engine import Engine
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.reader import DamagedObject
+from objstore.storage.files.replica import OpenReplica, open_replica
+
+_log = logging.getLogger("objstore.replication")
+SMALL_BODY_BYTES = 1 << 16
+"""A body up to this size is read as short work."""
+SLOWEST_READ_BYTES = 4096
+
+
+class Throttle:
+    """A limit on the KiB per second of one session.
+
+    It shortens reads, so that a low limit does not cause pauses long enough for the peer to time out. `sleep` must be
+    green.
+    """
+
+    def __init__(self, kb_s: int, clock: Clock, sleep: Callable[[float], object]) -> None:
+        self._pace = Pace(kb_s << 10)
+        self._most = max(SLOWEST_READ_BYTES, kb_s << 9)
+        self._clock = clock
+        self._sleep = sleep
+
+    def take(self, count: int) -> int:
+        """Waits until reading is allowed, and returns how many of the `count` bytes may be read."""
+        count = min(count, self._most)
+        if (seconds := self._pace.wait_s(self._clock.monotonic())) > 0:
+            self._sleep(seconds)
+        self._pace.charge(self._clock.monotonic(), count)
+        return count
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceSource:
+    """An SsyncSource for a local drive.
+
+    throttle: The bandwidth limit, or None.
+    """
+
+    engine: Engine
+    places: PartitionPlaces
+    secrets: HashSecrets
+    threads: DeviceThreads
+    device: str
+    subject: Subject
+    throttle: Throttle | None = None
+    _blocks: list[memoryview] = field(default_factory=list)
+    """At most one buffer, allocated on first use. Fresh memory for each read would cost more than the read."""
+
+    def open(self, hash_hex: str) -> OpenReplica | None:
+        path = self.places.path(self.device, self.subject.policy_index, self.subject.partition)
+        try:
+            return self.threads.run(self.device, open_replica, self.places.fs, path, hash_hex, self.secrets)
+        except DamagedObject as error:
+            self._quarantine(hash_hex, error.reason)
+            return None
+
+    def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
+        assert opened.body is not None, "a tombstone has no body"
+        if self.throttle is not None:
+            count = self.throttle.take(count)
+        if count <= SMALL_BODY_BYTES:
+            return self.threads.read_short(self.device, opened.body.pread, count, offset)
+        if not self._blocks:
+            self._blocks.append(memoryview(bytearray(BLOCK_BYTES)))
+        block = self._blocks[0][:count]
+        return block[: self.threads.run(self.device, opened.body.preadinto, block, offset)]
+
+    def close(self, opened: OpenReplica) -> None:
+        self.threads.release(self.device, opened.close)
+
+    def damaged(self, opened: OpenReplica) -> None:
+        parts = opened.name.split("/", 3)[1:]
+        self._quarantine(self.secrets.hash_path(*parts), "the body does not match its metadata")
+
+    def _quarantine(self, hash_hex: str, reason: str) -> None:
+        address = ObjectAddress(self.device, self.subject.partition, self.subject.policy_index, "", hash_hex)
+        place = self.threads.run(self.device, self.engine.quarantine, address)
+        _log.error("device=%s hash=%s: quarantined as %s: %s", self.device, hash_hex, place, reason)

@@ -1,0 +1,106 @@
+"""Drive labels: the cluster and the ring device that a drive belongs to, recorded on the drive itself.
+
+    <drive>/identity/<ring>      one line: <cluster ID> <device name> <device id> <address> <replication address>
+
+A drive has one label for each ring that names it. Swift and earlier releases ignore the directory. The rsync daemon's
+check (cluster/local/rsyncd.py) reads the same line.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from objstore.ring.identity.places import Places, addresses_of, kind_of
+from objstore.ring.model import Device
+from objstore.runtime.disk.fs import Fs
+
+DIRECTORY = "identity"
+_LINE_CHARS_MAX = 2048
+
+
+@dataclass(frozen=True, slots=True)
+class Label:
+    cluster: str
+    name: str
+    device_id: int
+    addresses: tuple[str, str]
+
+    @classmethod
+    def of(cls, cluster: str, device: Device) -> Label:
+        return cls(cluster, device.device, device.id, addresses_of(device))
+
+    @property
+    def place(self) -> str:
+        return f"{self.addresses[0]}/{self.name}"
+
+    def describes(self, device: Device) -> bool:
+        """Returns whether the id or the place matches. set_info keeps a drive's id, and a new ring keeps its place."""
+        is_same_place = self.name == device.device and not set(self.addresses).isdisjoint(addresses_of(device))
+        return is_same_place or self.device_id == device.id
+
+
+def foreign_label(labels: Mapping[str, Label], cluster: str) -> Label | None:
+    """Returns a label that another cluster wrote, if there is one."""
+    return next((label for label in labels.values() if label.cluster != cluster), None)
+
+
+def misplaced_label(labels: Mapping[str, Label], name: str, places: Places) -> Label | None:
+    """Returns a label which shows that the drive mounted under this name is another drive of the cluster, if any."""
+    if name not in places.own_names:
+        return None
+    for ring_name, label in labels.items():
+        ring = places.all_rings.get(ring_name)
+        if ring is None:
+            continue
+        if ring_name in places.rings and name in ring.own:
+            if not label.describes(ring.own[name]):
+                return label
+        # The label's ring does not name this server's drive, because it is of another kind or another policy.
+        elif (label.addresses[0], label.name) in ring.places and not (label.name == name and name in ring.on_machine):
+            return label
+    return None
+
+
+def read_labels(drive: Path | str) -> dict[str, Label]:
+    """Returns a drive's labels by ring name, without damaged ones. Raises OSError if the drive cannot be read."""
+    try:
+        names = sorted(os.listdir(f"{drive}/{DIRECTORY}"))
+    except (FileNotFoundError, NotADirectoryError):
+        return {}
+    labels = {}
+    for ring_name in names:
+        if kind_of(ring_name) not in ("account", "container", "object"):
+            continue
+        try:
+            with open(f"{drive}/{DIRECTORY}/{ring_name}", encoding="ascii") as file:
+                cluster, name, device_id, address, replication, *_ = file.readline(_LINE_CHARS_MAX).split()
+            labels[ring_name] = Label(cluster, name, int(device_id), (address, replication))
+        except (ValueError, FileNotFoundError, IsADirectoryError):
+            continue
+    return labels
+
+
+def write_label(fs: Fs, drive: Path | str, ring_name: str, label: Label) -> None:
+    """Writes a label atomically and durably. Raises OSError."""
+    directory = f"{drive}/{DIRECTORY}"
+    try:
+        # Only the last level is created, so that the directory of a missing drive is not created again.
+        os.mkdir(directory)
+    except FileExistsError:
+        pass
+    else:
+        fs.sync_directory(str(drive))
+    line = " ".join([label.cluster, label.name, str(label.device_id), *label.addresses])
+    fs.replace_file(f"{directory}/{ring_name}", f"{line}\n".encode())
+
+
+def remove_labels(fs: Fs, drive: Path) -> None:
+    """Removes all labels, so that the drive adopts the identity of the place where it is used next. Raises OSError."""
+    labels = read_labels(drive)
+    for ring_name in labels:
+        fs.unlink(f"{drive}/{DIRECTORY}/{ring_name}")
+    if labels:
+        fs.sync_directory(f"{drive}/{DIRECTORY}")

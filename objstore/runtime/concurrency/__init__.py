@@ -1,0 +1,1 @@
+"""Concurrency tools on top of runtime/green.py: locks, bounded fan-out, timeouts, yielding and socket readiness."""

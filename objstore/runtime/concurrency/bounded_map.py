@@ -1,0 +1,47 @@
+"""A concurrent map over a list, run by a bounded number of green threads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar, cast
+
+from objstore.runtime import green
+from objstore.runtime.concurrency.time_slice import Turns
+
+T = TypeVar("T")
+R = TypeVar("R")
+
+
+def several(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R]:
+    """Returns function(item) for every item, in the order of the items. At most `most` calls run at a time.
+
+    Raises the first error that a call raised. Calls that have not started by then are skipped. No call is still running
+    when this function returns or its caller is killed.
+    """
+    results: list[R | None] = [None] * len(items)
+    pending = iter(range(len(items)))
+    errors: list[BaseException] = []
+
+    def work() -> None:
+        time_slice = Turns()
+        for index in pending:
+            try:
+                results[index] = function(items[index])
+            except Exception as error:  # The job boundary: the error is raised in the caller.
+                errors.append(error)
+            # A call that is rejected immediately, for example by a policy, never waits and therefore never yields.
+            time_slice.give()
+            if errors:
+                return
+
+    workers = [green.spawn(work) for _ in range(min(most, len(items)))]
+    try:
+        for task in workers:
+            task.join()
+    finally:
+        for task in workers:
+            if not task.is_done:
+                task.kill()
+    if errors:
+        raise errors[0]
+    return cast("list[R]", results)

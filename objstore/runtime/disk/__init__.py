@@ -1,0 +1,1 @@
+"""Access to drives: file system calls, the threads and the circuit breaker of each drive, and free space."""

@@ -1,0 +1,1 @@
+"""Network utilities below HTTP: name resolution, local addresses, listening sockets and TLS client contexts."""

@@ -1,0 +1,1 @@
+"""Log files, StatsD and Prometheus metrics, and the sampling profiler."""

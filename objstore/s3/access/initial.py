@@ -1,0 +1,89 @@
+"""The initial ACL, owner and public access block of new buckets and objects."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.authz.bucket_access import (
+    BLOCK,
+    BLOCKS,
+    ENFORCED,
+    OBJECT_ACL,
+    OWNERSHIP,
+    OWNERSHIPS,
+    PREFERRED,
+    WRITER,
+    BucketAccess,
+)
+from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, OWNER_FULL_CONTROL, Grants
+from objstore.core.http.headers import environ_key
+from objstore.s3.access.requested import has_headers, of_headers
+from objstore.s3.access.settings import access_of, check_public, stored_acl
+from objstore.s3.call import Call
+from objstore.s3.protocol.errors import S3Error
+
+_OWNERSHIP = "HTTP_X_AMZ_OBJECT_OWNERSHIP"
+
+
+def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
+    """Returns the headers that CreateBucket stores with the container. Raises S3Error.
+
+    The headers follow from the request's own headers and from the defaults for new buckets.
+    sysmeta: Further system metadata to store.
+    """
+    assert call.signed is not None
+    owner = call.signed.key.owner
+    ownership = call.environ.get(_OWNERSHIP, "")
+    if ownership and ownership not in OWNERSHIPS:
+        raise S3Error("InvalidArgument", f"x-amz-object-ownership must be one of {', '.join(OWNERSHIPS)}.")
+    values = dict(sysmeta)
+    if call.settings.aws_bucket_defaults:
+        ownership = ownership or ENFORCED
+        values[BLOCK] = ",".join(BLOCKS)
+    if ownership:
+        values[OWNERSHIP] = ownership
+    grants = of_headers(call, owner, owner, CANNED_OF_BUCKETS)
+    headers: dict[str, str] = {}
+    if grants is not None and not grants.is_private:
+        if ownership == ENFORCED:
+            raise S3Error("InvalidBucketAclWithObjectOwnership")
+        if grants.is_public and BLOCK in values:
+            raise S3Error("AccessDenied", "Public ACLs are blocked in new buckets.")
+        acl, headers = stored_acl(grants)
+        values |= acl
+    return {**{f"x-container-sysmeta-{name}": value for name, value in values.items()}, **headers}
+
+
+def new_object_headers(call: Call) -> dict[str, str]:
+    """Returns the access headers that a PUT or copy stores with the object, as environ keys. Raises S3Error.
+
+    The result is empty for an object that is private to the bucket's owner, which is the usual case.
+    """
+    key = call.signed.key if call.signed is not None else None
+    is_own = key is not None and key.account == call.account
+    has_acl = has_headers(call)
+    if is_own and not has_acl:
+        return {}
+    access = access_of(call, call.bucket_info)
+    writer = call.owner if key is None or is_own else key.owner
+    owner = _owner_of_new(call, writer, access, has_acl=has_acl)
+    grants = of_headers(call, owner, call.owner, CANNED_OF_OBJECTS) or Grants.private(owner)
+    if access.ownership == ENFORCED:
+        if has_acl and not (grants.is_private and call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL)):
+            raise S3Error("AccessControlListNotSupported")
+        return {}
+    check_public(grants, access)
+    if grants.is_private and owner == call.owner:
+        return {}
+    return {environ_key(OBJECT_ACL): grants.dump()}
+
+
+def _owner_of_new(call: Call, writer: str, access: BucketAccess, *, has_acl: bool) -> str:
+    """Returns the owner of a new object.
+
+    The bucket's ownership setting decides. Without that setting, the writer owns the object only if the request
+    specifies an ACL.
+    """
+    gives_away = call.environ.get("HTTP_X_AMZ_ACL") == OWNER_FULL_CONTROL
+    is_writers = {ENFORCED: False, PREFERRED: not gives_away, WRITER: True}.get(access.ownership, has_acl)
+    return writer if is_writers else call.owner

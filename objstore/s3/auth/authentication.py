@@ -1,0 +1,274 @@
+"""Verifies the signature of a request and identifies its signer.
+
+No operation runs for a signed request until its signature has been verified. The body arrives later, so the signed
+claims about it are kept in a Payload, which checks them while the operation reads.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from functools import lru_cache
+from typing import NamedTuple
+
+from objstore.authz.access_keys import AccessKey, AccessKeys, UsersAway
+from objstore.core.errors import InvalidName
+from objstore.core.names import quoted, text_of
+from objstore.http.wsgi.environ import RAW_TARGET, Environ
+from objstore.s3.auth import sessions, signature_v2, signature_v4
+from objstore.s3.auth.payload import (
+    CHUNKED,
+    EMPTY_SHA256,
+    IS_DIGEST,
+    SIGNED_CHUNKS,
+    UNSIGNED,
+    Chunks,
+    ChunkSigner,
+    Payload,
+)
+from objstore.s3.protocol import checksums
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.query import merge_headers, query_of
+from objstore.s3.settings import S3Settings
+
+_CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
+_TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
+_URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
+
+
+class Signed(NamedTuple):
+    """A verified signature.
+
+    content: The signed x-amz-content-sha256: the SHA-256 of the body, or the name of a transfer mode.
+    version: The signature version, spelled as the condition key s3:signatureversion spells it.
+    is_url: Whether the signature is in the URL rather than in the Authorization header.
+    signer: Verifies the chunks of a body that is sent in signed chunks.
+    region: The region that the client signed for, or '' if the signature names none.
+    """
+
+    key: AccessKey
+    content: str
+    signer: ChunkSigner | None = None
+    region: str = ""
+    version: str = signature_v4.ALGORITHM
+    is_url: bool = False
+
+
+class Authentication:
+    def __init__(self, keys: AccessKeys, settings: S3Settings) -> None:
+        self._keys = keys
+        self._skew_s = settings.allowable_clock_skew
+        self._region = settings.location
+        self._checks_region = settings.check_region
+        self._accepts_v2_urls = settings.allow_signature_v2 is not False
+        self._accepts_v2_headers = settings.allow_signature_v2 is True
+
+    def signed(self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None) -> Signed:
+        """Verifies a signed request, and adds the x-amz-* parameters of its query to its headers. Raises S3Error."""
+        authorization: str = environ.get("HTTP_AUTHORIZATION", "")
+        if not authorization.startswith(("AWS4-", signature_v2.PREFIX)):
+            authorization = ""  # Another scheme, such as Basic, is meant for a gateway.
+        elif query and not _URL_SIGNATURE.isdisjoint(query):
+            raise S3Error("InvalidArgument", "Sign a request in the Authorization header or in the URL, not in both.")
+        merge_headers(environ)
+        if authorization.startswith(signature_v4.ALGORITHM):
+            return self._version_4(environ, signature_v4.claim_of_header(authorization, environ), now_s)
+        if authorization.startswith("AWS4-"):
+            raise S3Error("NotImplemented", f"Unsupported signature algorithm. Use {signature_v4.ALGORITHM}.")
+        if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
+            return self._version_4(environ, signature_v4.claim_of_query(query), now_s)
+        if not (self._accepts_v2_headers if authorization else self._accepts_v2_urls):
+            raise S3Error(
+                "InvalidRequest",
+                "Sign the request with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws). The setting "
+                "allow_signature_v2 does not allow signature version 2 for this request.",
+            )
+        return self._version_2(environ, authorization, query, now_s, bucket_of_host)
+
+    def signed_for_sts(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
+        """Verifies an STS request together with its body, and returns the key that signed it. Raises S3Error."""
+        claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service="sts")
+        return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+
+    def account_named(self, query: Mapping[str, str]) -> str | None:
+        """Returns the account whose key a presigned URL names. The signature is not verified, so this proves
+        nothing."""
+        key_id = query.get("X-Amz-Credential", "").rsplit("/", 4)[0] or query.get("AWSAccessKeyId", "")
+        token = query.get("X-Amz-Security-Token", query.get("x-amz-security-token"))
+        if token is not None:
+            key_id = sessions.base_id_of(token) or ""
+        key = self._find_key(key_id) if key_id else None
+        return None if key is None else key.account
+
+    def _version_4(self, environ: Environ, claim: signature_v4.Claim, now_s: float, *, content: str = "") -> Signed:
+        """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
+        self._check_time(claim, now_s)
+        if self._checks_region and claim.region != self._region:
+            message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
+            raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
+        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        content = content or _content(environ, is_required=claim.lifetime_s is None)
+        canonical = signature_v4.canonical_request(claim, environ, content)
+        text = signature_v4.string_to_sign(claim, canonical)
+        _compare(signature_v4.signature(key.secret, claim, text), claim.signature, text, canonical)
+        signer = None
+        if content in SIGNED_CHUNKS:
+            chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)
+            signer = ChunkSigner(chunk_key, claim.stamp, claim.scope, claim.signature)
+        return Signed(key, content, signer, claim.region, is_url=claim.lifetime_s is not None)
+
+    def _check_time(self, claim: signature_v4.Claim, now_s: float) -> None:
+        at_s = _seconds(claim.stamp)
+        if claim.lifetime_s is None:
+            self._check_skew(at_s, now_s)
+        elif now_s >= at_s + claim.lifetime_s:
+            raise S3Error("AccessDenied", "Request has expired")
+        elif at_s > now_s + self._skew_s:
+            raise S3Error("AccessDenied", "Request is not yet valid")
+
+    def _check_skew(self, at_s: float, now_s: float) -> None:
+        if abs(now_s - at_s) > self._skew_s:
+            times = {"RequestTime": _iso(at_s), "ServerTime": _iso(now_s)}
+            message = f"The request time is {_iso(at_s)}, but the server time is {_iso(now_s)}. Check the clock."
+            fields = {**times, "MaxAllowedSkewMilliseconds": str(self._skew_s * 1000)}
+            raise S3Error("RequestTimeTooSkewed", message, fields)
+
+    def _version_2(
+        self, environ: Environ, authorization: str, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
+    ) -> Signed:
+        if authorization:
+            claim = signature_v2.claim_of_header(authorization)
+            text = environ.get("HTTP_X_AMZ_DATE") or environ.get("HTTP_DATE", "")
+            try:
+                self._check_skew(parsedate_to_datetime(text).timestamp(), now_s)
+            except (TypeError, ValueError, OverflowError):
+                raise S3Error("AccessDenied", "The request requires a valid Date or X-Amz-Date header.") from None
+        else:
+            claim = signature_v2.claim_of_query(query)
+            expires = claim.expires or ""
+            if not (expires.isascii() and expires.isdigit()) or now_s >= int(expires[:15]):
+                raise S3Error("AccessDenied", "Request has expired")
+        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        path = environ.get(RAW_TARGET, "").partition("?")[0] or quoted(environ["PATH_INFO"])
+        if bucket_of_host:
+            path = f"/{bucket_of_host}{path}"
+        text = signature_v2.string_to_sign(claim, environ, path)
+        is_bucket_path = not bucket_of_host and environ["PATH_INFO"].count("/") == 1 and path != "/"
+        if is_bucket_path and not _matches(signature_v2.signature(key.secret, text), claim.signature):
+            # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
+            text = signature_v2.string_to_sign(claim, environ, f"{path}/")
+        _compare(signature_v2.signature(key.secret, text), claim.signature, text)
+        content = _content(environ, is_required=False)
+        if content in SIGNED_CHUNKS:
+            raise S3Error("InvalidRequest", "A body in signed chunks requires signature version 4.")
+        return Signed(key, content, version=signature_v2.VERSION, is_url=not authorization)
+
+    def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
+        """Returns the access key with this id. A temporary key is valid only with its token. Raises S3Error."""
+        if token is not None:
+            return self._temporary_key(key_id, token, now_s)
+        try:
+            key = self._find_key(text_of(key_id))
+        except InvalidName:
+            key = None
+        if key is None:
+            raise S3Error("InvalidAccessKeyId", fields={"AWSAccessKeyId": key_id})
+        return key
+
+    def _temporary_key(self, key_id: str, token: str, now_s: float) -> AccessKey:
+        base_id = sessions.base_id_of(token)
+        base = self._find_key(base_id) if base_id else None
+        key = sessions.opened(base, token) if base is not None else None
+        if key is None or key.session is None or key.id != key_id:
+            raise S3Error("InvalidToken")
+        if now_s >= key.session.until_s:
+            raise S3Error("ExpiredToken")
+        return key
+
+    def _find_key(self, key_id: str) -> AccessKey | None:
+        try:
+            return self._keys.find(key_id)
+        except UsersAway:
+            raise S3Error("ServiceUnavailable", "The access key could not be looked up. Try again.") from None
+
+
+def _content(environ: Environ, *, is_required: bool) -> str:
+    """Returns the validated x-amz-content-sha256 of a request. Raises S3Error."""
+    value: str | None = environ.get(_CONTENT_SHA256)
+    if value is None:
+        if is_required:
+            raise S3Error("InvalidRequest", "The request requires an x-amz-content-sha256 header.")
+        return UNSIGNED
+    if value == UNSIGNED or value in CHUNKED or IS_DIGEST(value):
+        return value
+    if value.startswith("STREAMING-"):
+        raise S3Error("NotImplemented", f"The x-amz-content-sha256 value {value} is not supported.")
+    message = "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, a STREAMING-* value or a SHA-256 digest in hex."
+    raise S3Error("InvalidArgument", message)
+
+
+def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
+    """Returns the reader that verifies the request's body, or None if there is nothing to verify. Raises S3Error."""
+    content = signed.content if signed is not None else _content(environ, is_required=False)
+    if content == EMPTY_SHA256 and environ.get("CONTENT_LENGTH", "") in ("", "0"):
+        if "HTTP_TRANSFER_ENCODING" not in environ and environ["REQUEST_METHOD"] not in ("PUT", "POST"):
+            return None
+    checksum, trailing = _declared(environ, has_trailer=content.endswith("-TRAILER"))
+    source = environ["wsgi.input"]
+    if content in CHUNKED:
+        length = environ.get("HTTP_X_AMZ_DECODED_CONTENT_LENGTH", "")
+        if not (length.isascii() and length.isdigit()):
+            raise S3Error("MissingContentLength", "x-amz-decoded-content-length must give the size of the object.")
+        environ["CONTENT_LENGTH"] = length
+        environ.pop("HTTP_TRANSFER_ENCODING", None)
+        signer = signed.signer if signed is not None else None
+        return Payload(
+            source, size=int(length[:18]), checksum=checksum, trailing=trailing, chunks=Chunks(source, signer)
+        )
+    sha256 = content if IS_DIGEST(content) else ""
+    return Payload(source, sha256=sha256, checksum=checksum) if sha256 or checksum is not None else None
+
+
+def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksum | None, str | None]:
+    """Returns the body's checksum from a header and the algorithm of its trailing checksum. Raises S3Error."""
+    method = environ["REQUEST_METHOD"]
+    if method not in ("PUT", "POST"):
+        return None, None
+    checksums.check_names(environ)
+    query = query_of(environ)
+    if method == "POST" and ("uploadId" in query.values or "uploads" in query.values):
+        # The headers describe the object of the multipart upload, and the operation checks them.
+        return None, checksums.announced(environ) if has_trailer else None
+    if query.parameters:
+        checksums.drop_placeholder(environ, query.values)
+    return checksums.declared(environ, has_trailer=has_trailer)
+
+
+def _matches(expected: str, given: str) -> bool:
+    return hmac.compare_digest(expected.encode(), given.encode("latin-1", "replace"))
+
+
+def _compare(expected: str, given: str, text: str, canonical: str = "") -> None:
+    """Raises S3Error if the signatures differ.
+
+    The error includes the text that the server signed, which helps the authors of clients. It includes no secret.
+    """
+    if not _matches(expected, given):
+        fields = {"StringToSign": text} | ({"CanonicalRequest": canonical} if canonical else {})
+        raise S3Error("SignatureDoesNotMatch", fields=fields)
+
+
+@lru_cache(maxsize=256)
+def _seconds(stamp: str) -> float:
+    """Converts YYYYMMDDTHHMMSSZ to seconds since 1970. Raises S3Error."""
+    try:
+        return datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC).timestamp()
+    except ValueError:
+        raise S3Error("AccessDenied", f"X-Amz-Date {stamp} is not a valid date and time.") from None
+
+
+def _iso(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -1,0 +1,104 @@
+"""Temporary credentials: an id, a secret and a token. STS issues them for an access key, and nothing is stored.
+
+    token        <id of the access key, in base64url>.<Fernet of a deflated JSON document>
+    document     {"from": 1790000000, "until": 1790003600, "name": "", "policy": ""}
+
+The token is encrypted with a key that the auth filter derives from the cluster's secrets and the parent access key
+(authz/access_keys.py). Every proxy can therefore read it, and revoking or changing the parent key invalidates its
+temporary credentials at once. The id and the secret are derived from the token with the same key.
+doc/decisions/0006-tokens.md gives the reasons.
+"""
+
+from __future__ import annotations
+
+import base64
+import hmac
+import json
+import zlib
+from dataclasses import dataclass, field, replace
+from functools import lru_cache
+
+from cryptography.fernet import Fernet, InvalidToken
+
+from objstore.authz.access_keys import AccessKey, Session
+from objstore.authz.policy.document import stored_session_policy
+from objstore.http.wsgi.environ import SESSION, Environ
+
+_ID_PREFIX = "TMP"
+_ID_BYTES, _SECRET_BYTES = 11, 25
+
+
+@dataclass(frozen=True, slots=True)
+class TemporaryKey:
+    id: str
+    secret: str = field(repr=False)
+    token: str = field(repr=False)
+    session: Session
+
+
+def issue(key: AccessKey, began_s: int, until_s: int, name: str = "", policy: str = "") -> TemporaryKey:
+    """Issues temporary credentials for `key`, which must have a session_key.
+
+    policy: '' or a text that read_session_policy() has accepted.
+    """
+    assert key.session_key is not None
+    sealing_key = key.session_key()
+    content = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy})
+    sealed = _fernet(sealing_key).encrypt(zlib.compress(content.encode(), 9)).decode().rstrip("=")
+    base_id = base64.urlsafe_b64encode(key.id.encode("utf-8", "surrogateescape")).decode().rstrip("=")
+    return _read(f"{base_id}.{sealed}", sealing_key)
+
+
+def base_id_of(token: str) -> str | None:
+    """Returns the id of the parent key that a token names. The token is not verified, so this proves nothing."""
+    try:
+        return _decoded(token.partition(".")[0]).decode("utf-8", "surrogateescape")
+    except ValueError:
+        return None
+
+
+def opened(key: AccessKey, token: str) -> AccessKey | None:
+    """Returns the temporary key of a token, or None if the token was not issued for `key`. Expiry is not checked.
+
+    key: The current state of the parent key that base_id_of() names.
+    """
+    if key.session_key is None:
+        return None
+    try:
+        found = _read(token, key.session_key())
+    except (InvalidToken, ValueError):
+        return None
+
+    def identify(environ: Environ) -> None:
+        key.identify(environ)
+        environ[SESSION] = found.session
+
+    return replace(key, id=found.id, secret=found.secret, identify=identify, session_key=None, session=found.session)
+
+
+@lru_cache(maxsize=1024)
+def _read(token: str, sealing_key: bytes) -> TemporaryKey:
+    """Decrypts a token. Raises InvalidToken or ValueError, so only valid tokens are cached."""
+    sealed = token.partition(".")[2]
+    content = json.loads(zlib.decompress(_fernet(sealing_key).decrypt(_padded(sealed))))
+    policy = stored_session_policy(content["policy"]) if content["policy"] else None
+    id_, secret = (
+        base64.b32encode(hmac.digest(sealing_key, f"{purpose}\0{token}".encode(), "sha256")[:size]).decode()
+        for purpose, size in (("id", _ID_BYTES), ("secret", _SECRET_BYTES))
+    )
+    session = Session(content["from"], content["until"], content["name"], policy)
+    return TemporaryKey(_ID_PREFIX + id_.rstrip("=")[:17], secret.lower(), token, session)
+
+
+def _fernet(key: bytes) -> Fernet:
+    return Fernet(base64.urlsafe_b64encode(key))
+
+
+def _padded(text: str) -> bytes:
+    """Restores the base64 padding. Raises ValueError."""
+    return text.encode("ascii") + b"=" * (-len(text) % 4)
+
+
+def _decoded(text: str) -> bytes:
+    """Decodes unpadded base64url. Raises ValueError."""
+    return base64.b64decode(_padded(text), b"-_", validate=True)

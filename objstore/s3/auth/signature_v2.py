@@ -1,0 +1,90 @@
+"""AWS Signature Version 2: the string to sign, and its signature. Pure.
+
+boto3 and the aws command still presign URLs this way in us-east-1. The signature covers the method, the path, a few
+headers and the subresources. It does not cover the parameters of a listing, so the holder of a URL can change those.
+Source: docs.aws.amazon.com/AmazonS3/latest/userguide/RESTAuthentication.html.
+"""
+
+from __future__ import annotations
+
+import hmac
+from base64 import b64encode
+from collections.abc import Mapping, MutableMapping
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.core.names import wsgi_of
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.query import Query, query_of, signed_name
+from objstore.s3.protocol.target import SUBRESOURCES
+
+VERSION = "AWS"
+PREFIX = f"{VERSION} "
+_SIGNED_PARAMETERS = SUBRESOURCES | {
+    "partNumber", "response-cache-control", "response-content-disposition", "response-content-encoding",
+    "response-content-language", "response-content-type", "response-expires", "select-type", "versionId",
+}  # fmt: skip
+"""Includes every parameter that selects an operation, also those newer than version 2. Otherwise the holder of a URL
+could append `&ownershipControls` and run another operation with the signer's rights."""
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """The unverified signature fields of a request.
+
+    key_id, signature: WSGI strings.
+    expires: The Expires parameter of a presigned URL, in seconds since 1970. None for a signature in a header.
+    """
+
+    key_id: str
+    signature: str
+    expires: str | None = None
+
+
+def claim_of_header(authorization: str) -> Claim:
+    """Parses an Authorization header. Raises S3Error."""
+    key_id, colon, found = authorization.removeprefix(PREFIX).strip().rpartition(":")
+    if not (colon and key_id and found):
+        raise S3Error("InvalidArgument", "The Authorization header must have the form AWS KEY:SIGNATURE.")
+    return Claim(key_id, found)
+
+
+def claim_of_query(parameters: Mapping[str, str]) -> Claim:
+    """Parses the query parameters of a presigned URL, given as text. Raises S3Error."""
+    missing = [name for name in ("AWSAccessKeyId", "Signature", "Expires") if not parameters.get(name)]
+    if missing:
+        raise S3Error("AccessDenied", f"{missing[0]} is missing from the signed URL.")
+    return Claim(wsgi_of(parameters["AWSAccessKeyId"]), wsgi_of(parameters["Signature"]), parameters["Expires"])
+
+
+def string_to_sign(claim: Claim, environ: MutableMapping[str, Any], raw_path: str) -> str:
+    """Returns the string to sign. raw_path is path-style, as the client sent it. Raises S3Error for an ambiguous
+    query."""
+    amz = {signed_name(key): value for key, value in environ.items() if key.startswith("HTTP_X_AMZ_")}
+    date = claim.expires or ("" if "x-amz-date" in amz else environ.get("HTTP_DATE", ""))
+    return "\n".join(
+        (
+            environ["REQUEST_METHOD"],
+            environ.get("HTTP_CONTENT_MD5", ""),
+            environ.get("CONTENT_TYPE", ""),
+            date,
+            *(f"{name}:{value}" for name, value in sorted(amz.items())),
+            raw_path + _resource_query(query_of(environ)),
+        )
+    )
+
+
+def signature(secret: str, text: str) -> str:
+    return b64encode(hmac.digest(secret.encode(), text.encode("latin-1"), "sha1")).decode()
+
+
+def _resource_query(query: Query) -> str:
+    found = []
+    for name, value, has_value in sorted(query.parameters):
+        if name not in _SIGNED_PARAMETERS:
+            continue
+        # Values are signed decoded: `partNumber=1%26uploadId=7`, a PutObject, would match the signature of a part.
+        if any(item.partition("=")[0] in _SIGNED_PARAMETERS for item in value.split("&")[1:]):
+            raise S3Error("InvalidArgument", f"The value of {name} contains another parameter; sign with version 4.")
+        found.append(f"{name}={value}" if has_value else name)
+    return f"?{'&'.join(found)}" if found else ""

@@ -1,0 +1,212 @@
+"""AWS Signature Version 4: parsing a request's signature and computing the expected one. The module is pure.
+
+The canonical request is rebuilt from what arrived. The path and the query are decoded and then encoded by AWS's rule,
+whatever encoding the client used.
+
+Source: docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-authenticating-requests.html.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from collections.abc import Mapping, MutableMapping
+from email.utils import parsedate_to_datetime
+from functools import lru_cache
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+from objstore.core.http.headers import UNDERSCORE, environ_key
+from objstore.core.names import wsgi_of
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.query import Query, merged_keys, query_of, signed_name
+
+ALGORITHM = "AWS4-HMAC-SHA256"
+_PREFIX = "HTTP_X_AMZ_"
+_EXPIRES_MAX_S = 7 * 86400
+_is_number = re.compile(r"0*([0-9]{1,9})").fullmatch
+_PARAMETER = re.compile(r"\s*+([A-Za-z]++)\s*+=\s*+(\S*+)\s*+")
+_STAMP = re.compile(r"[0-9]{8}T[0-9]{6}Z")
+_FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
+"""Headers that are signed without being listed, because their value is a line of the canonical request."""
+_ONE_BLANK = re.compile(r"[ \t]+")
+
+
+class Claim(NamedTuple):
+    """The unverified signature fields of a request.
+
+    stamp: The time of signing, as YYYYMMDDTHHMMSSZ.
+    lifetime_s: The lifetime of a presigned URL. None for a signature in a header.
+    service: The service in the credential scope.
+    """
+
+    key_id: str
+    date: str
+    region: str
+    signed_headers: tuple[str, ...]
+    signature: str
+    stamp: str
+    lifetime_s: int | None = None
+    service: str = "s3"
+
+    @property
+    def scope(self) -> str:
+        return f"{self.date}/{self.region}/{self.service}/aws4_request"
+
+
+def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str = "s3") -> Claim:
+    """Parses an Authorization header. Raises S3Error."""
+    fields, _, found = authorization.partition("Signature=")
+    found, _, rest = found.partition(",")
+    credential, signed_headers = _credential_and_headers(fields + rest)
+    if not found:
+        raise S3Error("AuthorizationHeaderMalformed", "Signature is missing from the Authorization header.")
+    stamp = environ.get("HTTP_X_AMZ_DATE") or _stamp_of_date(environ.get("HTTP_DATE", ""))
+    return _claim(credential, signed_headers, found.strip(), stamp, None, service)
+
+
+@lru_cache(maxsize=1024)
+def _credential_and_headers(text: str) -> tuple[str, str]:
+    """Returns Credential and SignedHeaders from an Authorization header without its signature. Raises S3Error.
+
+    The result is cached because a client repeats these fields all day.
+    """
+    parameters = {}
+    for item in text.removeprefix(ALGORITHM).split(","):
+        match = _PARAMETER.fullmatch(item)
+        if match is not None:
+            parameters[match[1]] = match[2]
+        elif item.strip():
+            raise S3Error("AuthorizationHeaderMalformed", f"Expected Name=value, not {item.strip()[:80]!r}.")
+    for name in ("Credential", "SignedHeaders"):
+        if not parameters.get(name):
+            raise S3Error("AuthorizationHeaderMalformed", f"{name} is missing from the Authorization header.")
+    return parameters["Credential"], parameters["SignedHeaders"].lower()
+
+
+def claim_of_query(query: Mapping[str, str]) -> Claim:
+    """Parses the query parameters of a presigned URL, given as text. Raises S3Error."""
+    # The signature covers bytes, so the values are converted to WSGI strings like those of headers.
+    parameters = {name: wsgi_of(value) for name, value in query.items() if name.startswith("X-Amz-")}
+    for name in ("X-Amz-Credential", "X-Amz-SignedHeaders", "X-Amz-Signature", "X-Amz-Date", "X-Amz-Expires"):
+        if not parameters.get(name):
+            raise S3Error("AuthorizationQueryParametersError", f"{name} is missing from the signed URL.")
+    if parameters.get("X-Amz-Algorithm") != ALGORITHM:
+        raise S3Error("AuthorizationQueryParametersError", f"X-Amz-Algorithm must be {ALGORITHM}.")
+    lifetime = _is_number(parameters["X-Amz-Expires"])
+    if lifetime is None or int(lifetime[1]) > _EXPIRES_MAX_S:
+        raise S3Error("AuthorizationQueryParametersError", f"X-Amz-Expires must be 0 to {_EXPIRES_MAX_S} seconds.")
+    return _claim(
+        parameters["X-Amz-Credential"],
+        parameters["X-Amz-SignedHeaders"].lower(),
+        parameters["X-Amz-Signature"],
+        parameters["X-Amz-Date"],
+        int(lifetime[1]),
+    )
+
+
+def _claim(
+    credential: str, signed_headers: str, signature: str, stamp: str, lifetime_s: int | None, service: str = "s3"
+) -> Claim:
+    code = "AuthorizationHeaderMalformed" if lifetime_s is None else "AuthorizationQueryParametersError"
+    # The id itself may have a slash; the other four have none.
+    parts = credential.rsplit("/", 4)
+    if len(parts) != 5 or parts[3:] != [service, "aws4_request"]:
+        raise S3Error(code, f"The credential must have the form KEY/YYYYMMDD/REGION/{service}/aws4_request.")
+    key_id, date, region = parts[:3]
+    if _STAMP.fullmatch(stamp) is None:
+        raise S3Error("AccessDenied", "The request requires an X-Amz-Date (YYYYMMDDTHHMMSSZ) or Date header.")
+    if stamp[:8] != date:
+        raise S3Error(code, f"The credential has the date {date}, but the request has the date {stamp[:8]}.")
+    return Claim(key_id, date, region, tuple(signed_headers.split(";")), signature, stamp, lifetime_s, service)
+
+
+def _stamp_of_date(text: str) -> str:
+    """Converts a Date header to the format of X-Amz-Date. Returns "" if the header is not a date."""
+    try:
+        return parsedate_to_datetime(text).strftime("%Y%m%dT%H%M%SZ")
+    except (TypeError, ValueError):
+        return ""
+
+
+def canonical_request(claim: Claim, environ: MutableMapping[str, Any], payload_hash: str) -> str:
+    """Returns the canonical request. Raises S3Error if Host or an x-amz-* header is not signed."""
+    signed = _keys_of(claim.signed_headers)
+    if "HTTP_HOST" not in signed:
+        raise S3Error("AccessDenied", "Host must be among the signed headers.")
+    query = query_of(environ)
+    for key in filter(_must_be_signed, environ):
+        # An intermediary could have added an unsigned header (CVE-2026-71191). The query is signed as a whole.
+        if key not in signed and key not in merged_keys(environ):
+            raise S3Error("AccessDenied", f"The header {signed_name(key)} is present but not signed.")
+    lines = [f"{name}:{_trimmed(environ.get(key, ''))}\n" for key, name in signed.items()]
+    path: str = environ["PATH_INFO"]
+    return "\n".join(
+        (
+            environ["REQUEST_METHOD"],
+            encoded(path.encode("latin-1"), "/"),
+            _canonical(query) if query.parameters else "",
+            "".join(lines),
+            ";".join(claim.signed_headers),
+            payload_hash,
+        )
+    )
+
+
+def string_to_sign(claim: Claim, canonical: str) -> str:
+    digest = hashlib.sha256(canonical.encode("latin-1")).hexdigest()
+    return f"{ALGORITHM}\n{claim.stamp}\n{claim.scope}\n{digest}"
+
+
+def signature(secret: str, claim: Claim, text: str) -> str:
+    return hmac.digest(signing_key(secret, claim.date, claim.region, claim.service), text.encode(), "sha256").hex()
+
+
+@lru_cache(maxsize=4096)
+def signing_key(secret: str, date: str, region: str, service: str = "s3") -> bytes:
+    """Derives the signing key, which is constant for a day, a region and a service."""
+    key = f"AWS4{secret}".encode()
+    for part in (date, region, service, "aws4_request"):
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key
+
+
+def canonical_query(query: str) -> str:
+    """Returns the parameters, except for the signature, sorted and encoded by AWS's rule."""
+    return _canonical(Query.parse(query))
+
+
+def _canonical(query: Query) -> str:
+    pairs = sorted(
+        (encoded(name.encode("latin-1")), encoded(value.encode("latin-1")))
+        for name, value, _ in query.parameters
+        if name != "X-Amz-Signature"
+    )
+    return "&".join([f"{name}={value}" for name, value in pairs])
+
+
+_needs_no_encoding = re.compile(rb"[A-Za-z0-9._~/-]*").fullmatch
+
+
+def encoded(data: bytes, safe: str = "") -> str:
+    """Percent-encodes by AWS's rule, which spares only letters, digits, `-._~` and the characters in `safe`."""
+    if _needs_no_encoding(data) and (safe or b"/" not in data):
+        return data.decode("ascii")
+    return quote(data, safe=safe)
+
+
+@lru_cache(maxsize=1024)
+def _keys_of(names: tuple[str, ...]) -> Mapping[str, str]:
+    """Returns the names of the signed headers by their environ keys."""
+    return {environ_key(name.replace("_", UNDERSCORE)): name for name in names}
+
+
+@lru_cache(maxsize=4096)
+def _must_be_signed(key: str) -> bool:
+    return key.startswith(_PREFIX) and key not in _FREE_HEADERS
+
+
+def _trimmed(value: str) -> str:
+    value = value.strip(" \t")  # A plain strip() would also remove 0x85 and 0xA0, which end UTF-8 characters.
+    return _ONE_BLANK.sub(" ", value) if "  " in value or "\t" in value else value

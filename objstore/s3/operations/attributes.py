@@ -1,0 +1,85 @@
+"""GetObjectAttributes, which reports an object's ETag, checksum, parts, storage class and size."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.core.uploads import PART_NUMBER_MAX, UPLOAD_ID
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
+from objstore.s3.call import VERSION_ID, Call, query_of_version
+from objstore.s3.operations.multipart.upload import Upload
+from objstore.s3.protocol import checksums, etags
+from objstore.s3.protocol.checksums import Checksum
+from objstore.s3.protocol.documents import Content, document
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.times import modified
+
+_HEADER = "x-amz-object-attributes"
+_NAMES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
+
+
+def read(call: Call) -> Response:
+    requested = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
+    if not requested or requested - _NAMES:
+        raise S3Error("InvalidArgument", f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}.")
+    response = call.ask("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    inner = response.headers
+    etag, stored = etags.etag_of(inner), inner.get(checksums.STORED, "")
+    checksum = Checksum.load(stored)
+    content: list[tuple[str, Content]] = []
+    if "ETag" in requested:
+        content.append(("ETag", etag))
+    if "Checksum" in requested and checksum is not None:
+        content.append(("Checksum", [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]))
+    if "ObjectParts" in requested and UPLOAD_ID in inner:
+        content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_chosen(stored))))
+    if "StorageClass" in requested:
+        content.append(("StorageClass", "STANDARD"))
+    if "ObjectSize" in requested:
+        content.append(("ObjectSize", int(inner.get("content-length", "0"))))
+    headers = {"content-type": "application/xml", "last-modified": modified(inner).http_date}
+    if VERSION_ID in inner:
+        headers["x-amz-version-id"] = inner[VERSION_ID]
+    return Response(HTTPStatus.OK, headers, document("GetObjectAttributesResponse", content))
+
+
+def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bool) -> list[tuple[str, Content]]:
+    """Returns the content of the ObjectParts element.
+
+    has_checksums: Whether the client chose a checksum algorithm for the upload. If so, each part is listed with its
+    checksum.
+    """
+    limit = _number(call, "x-amz-max-parts", call.settings.max_parts_listing)
+    marker = _number(call, "x-amz-part-number-marker", 0)
+    found = Upload(call, inner[UPLOAD_ID], is_authorized=True).parts(marker, limit + 1)
+    shown, is_truncated = found[:limit], 0 < limit < len(found)
+    content: list[tuple[str, Content]] = [
+        ("PartsCount", etags.part_count(etag)),
+        ("PartNumberMarker", marker),
+        ("NextPartNumberMarker", shown[-1].number if shown else marker),
+        ("MaxParts", limit),
+        ("IsTruncated", is_truncated),
+    ]
+    for part in shown:
+        element: list[tuple[str, Content]] = [("PartNumber", part.number), ("Size", part.size)]
+        if has_checksums and part.checksum is not None:
+            element.append((part.checksum.element, part.checksum.value))
+        content.append(("Part", element))
+    return content
+
+
+def _number(call: Call, name: str, default: int) -> int:
+    """Returns the number in a request header, capped at its limit, or the default. Raises S3Error."""
+    text = call.header(name)
+    if text is None:
+        return default
+    if not (text.isascii() and text.isdigit()):
+        raise S3Error("InvalidArgument", f"{name} must be a number.", {"ArgumentName": name})
+    return min(int("0" + text.lstrip("0")[:9]), call.settings.max_parts_listing if default else PART_NUMBER_MAX)
+
+
+OPERATIONS = {("GET", "object", "attributes"): read}

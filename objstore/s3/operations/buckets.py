@@ -1,0 +1,166 @@
+"""ListBuckets, CreateBucket, HeadBucket, DeleteBucket and GetBucketLocation."""
+
+from __future__ import annotations
+
+from objstore.authz.operation import Permission
+from objstore.core.names import quoted
+from objstore.core.uploads import is_swifts_container
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import BucketNames
+from objstore.http.wsgi.response import Response
+from objstore.s3.access.initial import new_bucket_headers
+from objstore.s3.access.settings import pieces_of
+from objstore.s3.actions import amend
+from objstore.s3.call import Call
+from objstore.s3.operations.listings import LISTING_BYTES_MAX
+from objstore.s3.protocol import tags
+from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.target import check_new_bucket
+from objstore.s3.protocol.times import shown_time
+
+XML = "application/xml"
+DEFAULT_LOCATION = "us-east-1"
+_BUCKETS_MAX = 10_000
+
+
+def list_buckets(call: Call) -> Response:
+    if call.signed is None:
+        raise S3Error("AccessDenied")
+    max_buckets = call.query.get("max-buckets") or str(_BUCKETS_MAX)
+    limit = int("0" + max_buckets.lstrip("0")[:9]) if max_buckets.isascii() and max_buckets.isdigit() else 0
+    if not 1 <= limit <= _BUCKETS_MAX:
+        raise S3Error("InvalidArgument", f"max-buckets must be between 1 and {_BUCKETS_MAX}.")
+    prefix = call.query.get("prefix", "")
+    marker = call.query.get("continuation-token", "")
+    query = f"format=json&limit={min(limit + 1, _BUCKETS_MAX)}&prefix={quoted(prefix)}&marker={quoted(marker)}"
+    response = call.ask_account("GET", query=query)
+    if response.status == HTTPStatus.NOT_FOUND:
+        response.discard()
+        rows = []
+    elif not response.is_success:
+        raise call.failure(response)
+    else:
+        rows = call.json(response, LISTING_BYTES_MAX)
+    region = call.settings.location
+    buckets: list[tuple[str, Content]] = [
+        (
+            "Bucket",
+            [("Name", row["name"]), ("CreationDate", shown_time(row["last_modified"])), ("BucketRegion", region)],
+        )
+        for row in rows[:limit]
+        if not is_swifts_container(row["name"])
+    ]
+    owner = call.signed.key.owner
+    content: list[tuple[str, Content]] = [("Owner", [("ID", owner), ("DisplayName", owner)]), ("Buckets", buckets)]
+    if len(rows) > limit or len(rows) == _BUCKETS_MAX:
+        content.append(("ContinuationToken", rows[limit - 1]["name"]))
+    if prefix:
+        content.append(("Prefix", prefix))
+    return Response(HTTPStatus.OK, {"content-type": XML}, document("ListAllMyBucketsResult", content))
+
+
+def create(call: Call) -> Response:
+    if call.signed is None:
+        raise S3Error("AccessDenied")
+    bucket, account = call.bucket, call.signed.key.account
+    check_new_bucket(bucket)
+    body = call.body()
+    headers = new_bucket_headers(call, _configured(call, body) if body else {})
+    names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
+    owner = account if names is None else names.claim(call.environ, bucket, account)
+    if owner is None:
+        raise S3Error("ServiceUnavailable")
+    if owner != account:
+        raise S3Error("BucketAlreadyExists", fields={"BucketName": bucket})
+    if call.info(account, bucket, fresh=True).exists:
+        _check_rights(call, account)
+        if call.settings.location != DEFAULT_LOCATION:
+            raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
+    else:
+        response = call.ask("PUT", account=account, headers=headers)
+        if not response.is_success:
+            if names is not None:
+                names.release(bucket, account)
+            raise call.failure(response)
+        response.discard()
+    return Response(HTTPStatus.OK, {"location": f"/{bucket}"})
+
+
+def _configured(call: Call, body: bytes) -> dict[str, str]:
+    """Returns the system metadata that the body of a CreateBucket request specifies. Raises S3Error."""
+    configuration = parsed(body, "CreateBucketConfiguration")
+    others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
+    if others:
+        raise unserved(f"{', '.join(others)} in CreateBucketConfiguration")
+    location = text_in(configuration, "LocationConstraint") or ""
+    _check_location(call, location)
+    sets = configuration.findall("Tags")
+    if len(sets) > 1:
+        raise S3Error("MalformedXML", "CreateBucketConfiguration can have only one Tags element.")
+    bucket_tags = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
+    values = {"s3:locationconstraint": (location,)} if location else {}
+    amend(call.environ, values, *([Permission("s3:PutBucketTagging")] if bucket_tags else []))
+    return pieces_of(tags.OF_BUCKET, tags.text(bucket_tags)) if bucket_tags else {}
+
+
+def _check_rights(call: Call, account: str) -> None:
+    """Raises S3Error if the client is not permitted to create the bucket, which already exists."""
+    response = call.ask("HEAD", account=account)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+
+
+def _check_location(call: Call, location: str) -> None:
+    """Raises S3Error unless the location is the store's region or the region that the client signed for.
+
+    Clients create buckets in the region that they are configured for, and by default a signature may name any region.
+    us-east-1 means the same as no location.
+    """
+    known = call.settings.location
+    if location not in ("", DEFAULT_LOCATION, known) and (call.signed is None or location != call.signed.region):
+        raise S3Error("IllegalLocationConstraintException", f"The region is {known}, not {location[:64]!r}.")
+
+
+def head(call: Call) -> Response:
+    response = call.ask("HEAD")
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return Response(HTTPStatus.OK, {"x-amz-bucket-region": call.settings.location, "content-type": XML})
+
+
+def delete(call: Call) -> Response:
+    account = call.account
+    response = call.ask("DELETE")
+    if response.status == HTTPStatus.CONFLICT:
+        response.discard()
+        raise S3Error("BucketNotEmpty", fields={"BucketName": call.bucket})
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
+    if names is not None:
+        names.release(call.bucket, account)
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+def location(call: Call) -> Response:
+    response = call.ask("HEAD")
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    known = call.settings.location
+    text = "" if known == DEFAULT_LOCATION else known
+    return Response(HTTPStatus.OK, {"content-type": XML}, document("LocationConstraint", text))
+
+
+OPERATIONS = {
+    ("GET", "service", ""): list_buckets,
+    ("PUT", "bucket", ""): create,
+    ("HEAD", "bucket", ""): head,
+    ("DELETE", "bucket", ""): delete,
+    ("GET", "bucket", "location"): location,
+}

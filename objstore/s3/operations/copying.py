@@ -1,0 +1,199 @@
+"""CopyObject. The Swift API performs the copy, with the client's permissions on both the source and the target."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import partial
+from urllib.parse import quote
+
+from objstore.core.names import quoted
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.s3.access.initial import new_object_headers
+from objstore.s3.actions import parse_copy_source
+from objstore.s3.call import Call, written_version
+from objstore.s3.conditions import WriteCondition
+from objstore.s3.heartbeat import patient
+from objstore.s3.protocol import checksums, etags, tags
+from objstore.s3.protocol.checksums import Checksum
+from objstore.s3.protocol.documents import Content, document
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.metadata import stored_headers
+from objstore.s3.protocol.times import conditional_read, modified, shown_time
+from objstore.s3.sharing import claim_for_upload
+from objstore.wire.object_read import ETAG_IS_AT
+
+SOURCE_HEADER = "HTTP_X_AMZ_COPY_SOURCE"
+COPY_BYTES_MAX = 5 << 30
+"""Larger objects must be copied in parts."""
+VERSION_ID = "x-object-version-id"
+_CONDITIONS = {
+    "HTTP_X_AMZ_COPY_SOURCE_IF_MATCH": "if-match",
+    "HTTP_X_AMZ_COPY_SOURCE_IF_NONE_MATCH": "if-none-match",
+    "HTTP_X_AMZ_COPY_SOURCE_IF_MODIFIED_SINCE": "if-modified-since",
+    "HTTP_X_AMZ_COPY_SOURCE_IF_UNMODIFIED_SINCE": "if-unmodified-since",
+}
+_TRIES = 3
+
+
+@dataclass(frozen=True, slots=True)
+class CopySource:
+    """The object that a copy reads. A version of None selects the current one."""
+
+    account: str
+    bucket: str
+    key: str
+    version: str | None
+
+    @classmethod
+    def of(cls, call: Call) -> CopySource:
+        """Parses x-amz-copy-source, which is [/]bucket/key[?versionId=…], encoded as in a query. Raises S3Error."""
+        bucket, key, version = parse_copy_source(call.environ[SOURCE_HEADER])
+        if not bucket or not key or version == "":
+            raise S3Error(
+                "InvalidArgument",
+                "x-amz-copy-source must have the form bucket/key.",
+                {"ArgumentName": "x-amz-copy-source"},
+            )
+        account = call.account_of(bucket)
+        expected = call.environ.get("HTTP_X_AMZ_SOURCE_EXPECTED_BUCKET_OWNER")
+        if expected is not None and expected != call.owner_of(account):
+            raise S3Error("AccessDenied", f"The source bucket is not owned by {expected[:80]!r}.")
+        return cls(account, bucket, key, version)
+
+    @property
+    def query(self) -> str:
+        return "" if self.version is None else f"version-id={quote(self.version, safe='')}"
+
+    def head(self, call: Call) -> Mapping[str, str]:
+        """Returns the source's headers. Raises S3Error if the source is missing or a precondition on it fails."""
+        conditions = {name: call.environ[key] for key, name in _CONDITIONS.items() if key in call.environ}
+        if "if-match" in conditions:
+            conditions.pop("if-unmodified-since", None)  # If-Match overrides the date.
+        if conditions:
+            conditions[ETAG_IS_AT] = etags.STORED
+        head = partial(call.ask, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query)
+        response = conditional_read(lambda headers: head(headers=headers), conditions)
+        response.discard()
+        if response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
+            raise S3Error("PreconditionFailed", "A precondition on the copy source is not met.")
+        if response.status == HTTPStatus.NOT_FOUND:
+            code = "NoSuchKey" if self.version is None else "NoSuchVersion"
+            raise S3Error(code, fields={"Key": self.key})
+        if not response.is_success:
+            raise call.failure(response)
+        return response.headers
+
+
+def copy(call: Call) -> Response:
+    """Handles a PUT that has x-amz-copy-source."""
+    source = CopySource.of(call)
+    replaces = _directive(call) == "REPLACE"
+    is_same = (source.account, source.bucket, source.key) == (call.account, call.bucket, call.key)
+    if is_same and source.version is None and not replaces and "HTTP_X_AMZ_STORAGE_CLASS" not in call.environ:
+        why = "To copy an object to itself, replace its metadata (x-amz-metadata-directive: REPLACE)."
+        raise S3Error("InvalidRequest", why)
+    return patient(call.environ, lambda: _run_copy(call, source, replaces=replaces))
+
+
+def _run_copy(call: Call, source: CopySource, *, replaces: bool) -> Response:
+    condition = WriteCondition.of(call)
+    if condition is not None:
+        condition.check()
+    for _ in range(_TRIES):
+        found = source.head(call)
+        if int(found.get("content-length", "0")) > COPY_BYTES_MAX:
+            raise S3Error("InvalidRequest", "The source is larger than 5 GiB. Copy it in parts with UploadPartCopy.")
+        checksum = _checksum_of_copy(call, source, found)
+        response = _send_copy(call, source, found, checksum, condition, replaces=replaces)
+        if response.status != HTTPStatus.PRECONDITION_FAILED or condition is not None:
+            break
+        response.discard()  # The source was replaced after its HEAD.
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return _response(call, source, found, response, checksum)
+
+
+def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) -> Checksum | None:
+    """Returns the checksum for the copy. Raises S3Error.
+
+    This is the source's checksum, unless x-amz-checksum-algorithm requests a different one, which is computed by
+    reading the source once more.
+
+    found: The headers of the source.
+    """
+    stored = Checksum.load(found.get(checksums.STORED, ""))
+    algorithm = call.environ.get("HTTP_X_AMZ_CHECKSUM_ALGORITHM", "").lower()
+    if not algorithm or (stored is not None and (stored.algorithm, stored.type) == (algorithm, checksums.FULL_OBJECT)):
+        return stored
+    headers = {"x-newest": "true", "if-match": found["etag"]}
+    read = call.ask(
+        "GET", account=source.account, bucket=source.bucket, key=source.key, query=source.query, headers=headers
+    )
+    hasher, size = checksums.hasher(algorithm), 0
+    try:
+        if read.status == HTTPStatus.PRECONDITION_FAILED:
+            raise S3Error("OperationAborted", "The source was replaced during the copy. Try again.")
+        if not read.is_success:
+            raise call.failure(read)
+        for piece in read.body:
+            hasher.update(piece)
+            size += len(piece)
+    finally:
+        read.close()
+    if size != int(found.get("content-length", "0")):
+        raise S3Error("ServiceUnavailable", "The source could not be read completely. Try again.")
+    return Checksum(algorithm, checksums.text(hasher.digest()))
+
+
+def _send_copy(
+    call: Call,
+    source: CopySource,
+    found: Mapping[str, str],
+    checksum: Checksum | None,
+    condition: WriteCondition | None,
+    *,
+    replaces: bool,
+) -> SubResponse:
+    """Copies the source, provided that it still has the ETag in found."""
+    headers = stored_headers(call.environ) if replaces else {"CONTENT_TYPE": ""}
+    headers |= new_object_headers(call)
+    headers["HTTP_X_COPY_FROM"] = quoted(f"{source.bucket}/{source.key}")
+    headers["HTTP_X_COPY_FROM_ACCOUNT"] = quoted(source.account)
+    headers["HTTP_IF_MATCH"] = found["etag"]
+    headers |= tags.of_copy(call.environ, found)
+    if replaces:
+        headers["HTTP_X_FRESH_METADATA"] = "true"
+    if checksum is not None and checksum.type == checksums.FULL_OBJECT:
+        headers[checksums.STORED_KEY] = checksum.stored
+    response = call.forward("PUT", query=source.query, headers=headers, condition=condition)
+    if response.is_success:
+        claim_for_upload(call, headers)
+    return response
+
+
+def _response(
+    call: Call, source: CopySource, found: Mapping[str, str], response: SubResponse, checksum: Checksum | None
+) -> Response:
+    inner = response.headers
+    headers = {"content-type": "application/xml", **written_version(inner)}
+    if VERSION_ID in found:
+        headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
+    content: list[tuple[str, Content]] = [
+        ("LastModified", shown_time(modified(inner).isoformat)),
+        # The response has no ETag if a long copy was skipped because a newer object of that name exists.
+        ("ETag", '"{}"'.format((inner.get("etag") or found["etag"]).strip('"'))),
+    ]
+    if checksum is not None and checksum.type == checksums.FULL_OBJECT:
+        content += [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]
+    return Response(HTTPStatus.OK, headers, document("CopyObjectResult", content))
+
+
+def _directive(call: Call) -> str:
+    directive: str = call.environ.get("HTTP_X_AMZ_METADATA_DIRECTIVE", "COPY")
+    if directive not in ("COPY", "REPLACE"):
+        raise S3Error("InvalidArgument", "x-amz-metadata-directive must be COPY or REPLACE.")
+    return directive

@@ -1,0 +1,132 @@
+"""CORS for the S3 API: PutBucketCors, GetBucketCors, DeleteBucketCors, preflight requests and response headers.
+
+The rules are in s3/protocol/cors_rules.py. Requests of the Swift API get their CORS headers from the container's
+metadata instead (proxy/handlers/cors.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import cast
+
+from objstore.core.errors import BadRequest
+from objstore.core.info import ContainerInfo
+from objstore.core.long_values import joined
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
+from objstore.s3.access.settings import authorized_info, store_text
+from objstore.s3.call import Call
+from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, names_in, stored_rules
+from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.errors import S3Error
+
+STORED = "objstore-cors"
+_DOCUMENT_BYTES_MAX = 64 << 10
+"""The same limit as in S3."""
+_LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
+
+
+def put(call: Call) -> Response:
+    info = authorized_info(call)
+    listed = parsed(call.body(_DOCUMENT_BYTES_MAX), "CORSConfiguration").findall("CORSRule")
+    if not 1 <= len(listed) <= RULES_MAX:
+        raise S3Error("MalformedXML", f"A CORS configuration must have 1 to {RULES_MAX} rules.")
+    try:
+        rules = CorsRules(
+            tuple(
+                CorsRule.of(
+                    {name: [(each.text or "").strip() for each in rule.findall(name)] for name in _LISTS},
+                    text_in(rule, "MaxAgeSeconds"),
+                    text_in(rule, "ID"),
+                )
+                for rule in listed
+            )
+        )
+    except BadRequest as error:
+        raise S3Error("InvalidRequest", error.reason) from None
+    store_text(call, STORED, rules.dump(), info)
+    return Response(HTTPStatus.OK)
+
+
+def get(call: Call) -> Response:
+    rules = _rules(authorized_info(call))
+    if rules is None:
+        raise S3Error("NoSuchCORSConfiguration", fields={"BucketName": call.bucket})
+    content: list[tuple[str, Content]] = [("CORSRule", _shown(rule)) for rule in rules.rules]
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("CORSConfiguration", content))
+
+
+def delete(call: Call) -> Response:
+    info = authorized_info(call)
+    if STORED in info.sysmeta:
+        store_text(call, STORED, "", info)
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+def _shown(rule: CorsRule) -> list[tuple[str, Content]]:
+    found: list[tuple[str, Content]] = []
+    for name, value in rule.content.items():
+        values = value if isinstance(value, tuple) else (value,)
+        found += [(name, cast("str | int", each)) for each in values]
+    return found
+
+
+def preflight(call: Call, account: str | None) -> Response:
+    """Handles OPTIONS, which is never signed and reports whether the actual request would be allowed.
+
+    account: The account that a presigned URL names, whose own containers take precedence. None for other URLs.
+    """
+    origin, method = call.header("origin"), call.header("access-control-request-method")
+    if not origin:
+        raise S3Error("BadRequest", "A preflight request requires an Origin header.")
+    if not method:
+        raise S3Error("BadRequest", "A preflight request requires an Access-Control-Request-Method header.")
+    if call.target.bucket is None:
+        raise S3Error("AccessForbidden")
+    own = call.info(account, call.bucket) if account is not None else None
+    rules = _rules(own if own is not None and own.exists else call.bucket_info)
+    if rules is None:
+        raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
+    headers = names_in(call.header("access-control-request-headers") or "")
+    rule = None if headers is None else rules.rule_for(origin, method, headers)
+    if rule is None or headers is None:
+        raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
+    return Response(HTTPStatus.OK, rule.answer(origin, headers))
+
+
+def with_cors_headers(call: Call, operation: Callable[[Call], Response]) -> Response:
+    """Runs the operation and adds the CORS headers to its response, or to the S3Error that it raises."""
+    try:
+        response = operation(call)
+    except S3Error as error:
+        error.headers |= _cors_headers(call)
+        raise
+    response.headers |= _cors_headers(call)
+    return response
+
+
+def _cors_headers(call: Call) -> dict[str, str]:
+    origin = call.header("origin")
+    if not origin or call.target.bucket is None:
+        return {}
+    try:
+        rules = _rules(call.bucket_info)
+    except S3Error:
+        return {}
+    rule = rules.rule_for(origin, call.method) if rules is not None else None
+    return {} if rule is None else rule.answer(origin)
+
+
+def _rules(info: ContainerInfo) -> CorsRules | None:
+    try:
+        text = joined(STORED, info.sysmeta)
+    except ValueError:
+        return CorsRules()
+    return None if text is None else stored_rules(text)
+
+
+OPERATIONS: dict[tuple[str, str, str], Callable[[Call], Response]] = {
+    ("PUT", "bucket", "cors"): put,
+    ("GET", "bucket", "cors"): get,
+    ("DELETE", "bucket", "cors"): delete,
+}

@@ -1,0 +1,250 @@
+"""DeleteObject and DeleteObjects. Both delete objects and versions through remove()."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from xml.etree.ElementTree import Element
+
+from objstore.core.http.conditional import entity_tags
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import CONDITION, DELETE_MARKER
+from objstore.http.wsgi.response import Response
+from objstore.runtime.concurrency.bounded_map import several
+from objstore.s3 import conditions
+from objstore.s3.call import VERSION_ID, Call, query_of_version
+from objstore.s3.operations.versions import written_at
+from objstore.s3.protocol import checksums, control_characters, etags
+from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.target import KEY_BYTES_MAX
+from objstore.s3.protocol.times import modified
+
+_SIZE_DIGITS_MAX = 19
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """The conditions of a deletion, as the client wrote them; None for one that is not set.
+
+    The ETag is compared with the current version, as AWS documents. The size and the time are compared with the version
+    that the request names, or with the current one. A delete marker has no ETag, a size of 0, and its own time.
+    """
+
+    etag: str | None = None
+    size: str | None = None
+    modified: str | None = None
+
+    @property
+    def is_any(self) -> bool:
+        return (self.etag, self.size, self.modified) != (None, None, None)
+
+    def check(self, headers: Mapping[str, str]) -> None:
+        """Checks the conditions against the response headers of a version. Raises S3Error."""
+        self.compare(etags.etag_of(headers), int(headers.get("content-length", "0")), lambda: modified(headers))
+
+    def compare(self, etag: str | None, size_bytes: int, written: Callable[[], Timestamp]) -> None:
+        """Raises S3Error if a condition is invalid or fails."""
+        if self.etag is not None and (etag is None or {"*", etag}.isdisjoint(entity_tags(self.etag))):
+            raise S3Error("PreconditionFailed", fields={"Condition": "If-Match"})
+        if self.size is not None and _size(self.size) != size_bytes:
+            raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-size"})
+        if self.modified is not None and _parse_time(self.modified).timestamp() != written().ticks // TICKS_PER_SECOND:
+            raise S3Error("PreconditionFailed", fields={"Condition": "x-amz-if-match-last-modified-time"})
+
+
+@dataclass(frozen=True, slots=True)
+class Doomed:
+    """An object or version to delete. A version_id of None selects the current version."""
+
+    key: str
+    version_id: str | None
+    condition: Condition
+
+
+@dataclass(frozen=True, slots=True)
+class Removed:
+    """The result of a deletion.
+
+    version_id: The id of the removed version or marker, or of the new marker. It is '' in an unversioned bucket.
+    """
+
+    version_id: str
+    is_marker: bool
+
+
+def remove(call: Call, doomed: Doomed) -> Removed:
+    """Deletes one object or version if its conditions hold. Raises S3Error."""
+    query = query_of_version(doomed.version_id)
+    condition = _Guard(call, doomed) if doomed.condition.is_any else None
+    if condition is not None:
+        replace(condition, sees_markers=True).check()
+    if call.target.key is None:
+        facts = {CONDITION: condition.refusal} if condition is not None else None
+        response = call.ask("DELETE", key=doomed.key, query=query, facts=facts)
+    else:
+        response = call.forward("DELETE", query=query, condition=condition)
+    # A missing object counts as deleted unless an ETag was required. An object that was replaced concurrently counts as
+    # deleted if the request has no condition.
+    is_gone = response.status == HTTPStatus.NOT_FOUND and doomed.condition.etag is None
+    is_replaced = response.status == HTTPStatus.CONFLICT and condition is None
+    if not (response.is_success or is_gone or is_replaced):
+        raise call.failure(response)
+    response.discard()
+    headers = response.headers
+    return Removed(headers.get(VERSION_ID, ""), DELETE_MARKER in headers)
+
+
+@dataclass(frozen=True, slots=True)
+class _Guard(conditions.Condition):
+    """The precondition of a deletion.
+
+    sees_markers: False for the check at commit time, when this deletion may have stored its own marker.
+    """
+
+    call: Call
+    doomed: Doomed
+    sees_markers: bool = False
+
+    def judge(self, facts: conditions.Facts) -> None:
+        condition, version_id = self.doomed.condition, self.doomed.version_id
+        if version_id is None:
+            self._check_version(condition, None, facts)
+        else:
+            self._check_version(Condition(etag=condition.etag), None, facts)
+            self._check_version(replace(condition, etag=None), version_id, facts)
+
+    def _check_version(self, condition: Condition, version_id: str | None, facts: conditions.Facts) -> None:
+        if not condition.is_any:
+            return
+        call, key = self.call, self.doomed.key
+        query = query_of_version(version_id)
+        response = call.ask("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
+        response.discard()
+        if response.is_success:
+            condition.check(response.headers)
+        elif response.status != HTTPStatus.NOT_FOUND:
+            raise call.failure(response)
+        elif self.sees_markers and DELETE_MARKER in response.headers:
+            condition.compare(None, 0, lambda: written_at(call, key, response.headers[VERSION_ID]))
+        elif condition.etag is not None:
+            raise S3Error("NoSuchKey", fields={"Key": key})
+
+
+def _size(text: str) -> int:
+    """Parses the size in a condition. Raises S3Error."""
+    if not (text.isascii() and text.isdigit() and len(text) <= _SIZE_DIGITS_MAX):
+        raise S3Error("InvalidArgument", f"The size in a condition must be a number of bytes, not {text[:64]!r}.")
+    return int(text)
+
+
+def _parse_time(text: str) -> datetime:
+    """Parses an HTTP date or an ISO 8601 date, truncated to whole seconds. Raises S3Error."""
+    try:
+        found = datetime.fromisoformat(text) if text[:1].isdigit() else parsedate_to_datetime(text)
+    except ValueError:
+        raise S3Error("InvalidArgument", f"{text[:64]!r} is not a valid date and time.") from None
+    return found.replace(microsecond=0) if found.tzinfo is not None else found.replace(microsecond=0, tzinfo=UTC)
+
+
+def delete(call: Call) -> Response:
+    if call.header("if-none-match") is not None:
+        raise unserved("If-None-Match in DeleteObject")
+    condition = Condition(
+        call.header("if-match"), call.header("x-amz-if-match-size"), call.header("x-amz-if-match-last-modified-time")
+    )
+    removed = remove(call, Doomed(call.key, call.query.get("versionId"), condition))
+    headers = {}
+    if removed.version_id:
+        headers["x-amz-version-id"] = removed.version_id
+    if removed.is_marker:
+        headers["x-amz-delete-marker"] = "true"
+    return Response(HTTPStatus.NO_CONTENT, headers)
+
+
+# DeleteObjects
+
+
+def delete_many(call: Call) -> Response:
+    environ = call.environ
+    if not ("HTTP_CONTENT_MD5" in environ or "HTTP_X_AMZ_TRAILER" in environ or checksums.stated(environ)):
+        raise S3Error("InvalidRequest", "DeleteObjects requires a Content-MD5 or x-amz-checksum-* header.")
+    body = call.body()
+    readable = control_characters.stand_in(body)
+    request = parsed(readable, "Delete")
+    named = request.findall("Object")
+    most = call.settings.max_multi_delete_objects
+    if not 1 <= len(named) <= most:
+        raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
+    targets = [_parse_target(each, has_controls=readable is not body) for each in named]
+    call.account_of(call.bucket)  # A missing bucket fails the whole request.
+    outcomes: dict[int, Removed | S3Error] = {}
+
+    def remove_in_turn(positions: Sequence[int]) -> None:
+        for position in positions:
+            outcomes[position] = _outcome(call, targets[position])
+
+    several(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
+    is_quiet = (text_in(request, "Quiet") or "").lower() == "true"
+    content = [
+        _shown(each, outcomes[position])
+        for position, each in enumerate(targets)
+        if isinstance(outcomes[position], S3Error) or not is_quiet
+    ]
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("DeleteResult", content))
+
+
+def _parse_target(element: Element, *, has_controls: bool) -> Doomed:
+    """Parses an Object element. Raises S3Error."""
+    key = element.findtext("Key", "")  # White space is part of the key.
+    if not key:
+        raise S3Error("MalformedXML", "Every Object element must have a Key.")
+    condition = Condition(text_in(element, "ETag"), text_in(element, "Size"), text_in(element, "LastModifiedTime"))
+    return Doomed(
+        control_characters.meant(key) if has_controls else key, text_in(element, "VersionId") or None, condition
+    )
+
+
+def _by_key(targets: Sequence[Doomed]) -> list[list[int]]:
+    """Groups the positions of the targets by key, oldest version first.
+
+    Each group is deleted sequentially, so that no version becomes current only to be deleted next.
+    """
+    groups: dict[str, list[int]] = {}
+    for position, each in enumerate(targets):
+        groups.setdefault(each.key, []).append(position)
+
+    def age(position: int) -> tuple[bool, str]:
+        version = targets[position].version_id
+        return version is None, version or ""
+
+    return [sorted(group, key=age) for group in groups.values()]
+
+
+def _outcome(call: Call, target: Doomed) -> Removed | S3Error:
+    try:
+        if len(target.key.encode()) > KEY_BYTES_MAX:
+            raise S3Error("KeyTooLongError")
+        return remove(call, target)
+    except S3Error as error:
+        return error
+
+
+def _shown(target: Doomed, outcome: Removed | S3Error) -> tuple[str, Content]:
+    content: list[tuple[str, Content]] = [("Key", target.key)]
+    if target.version_id is not None:
+        content.append(("VersionId", target.version_id))
+    if isinstance(outcome, S3Error):
+        return "Error", [*content, ("Code", outcome.code), ("Message", outcome.message)]
+    if outcome.is_marker:
+        content += [("DeleteMarker", True), ("DeleteMarkerVersionId", outcome.version_id)]
+    return "Deleted", content
+
+
+OPERATIONS = {
+    ("DELETE", "object", ""): delete,
+    ("POST", "bucket", "delete"): delete_many,
+}

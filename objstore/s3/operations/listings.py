@@ -1,0 +1,191 @@
+"""ListObjects and ListObjectsV2, which render a page of a container's listing as S3's XML.
+
+The container server selects the page, wherever in the bucket it begins. A page has a thousand rows, so this module
+builds one string per row and makes as few calls as possible.
+"""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode, urlsafe_b64encode
+from binascii import Error as NotBase64
+from collections.abc import Callable, Sequence
+
+from objstore.core.errors import BodyTooLarge
+from objstore.core.names import quoted
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.listing_rows import ListingRows, Row, rows_of
+from objstore.http.wsgi.response import Response
+from objstore.s3.call import Call
+from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.rows import Objects, objects_of, plain_objects, shown_names
+from objstore.s3.protocol.times import shown_time
+
+LISTING_BYTES_MAX = 64 << 20
+_ROWS_MAX = 10_000
+"""The most rows in a page of the Swift API. One extra row is requested to learn whether the listing is truncated."""
+Encode = Callable[[str], str]
+
+
+def list_objects(call: Call) -> Response:
+    """Handles both versions of the operation. list-type=2 selects the second."""
+    if call.query.get("list-type", "1") == "2":
+        return _version_2(call)
+    return _version_1(call)
+
+
+def _version_1(call: Call) -> Response:
+    query = call.query
+    marker, delimiter = query.get("marker", ""), query.get("delimiter", "")
+    page = Page.read(call, marker)
+    encode = page.encode
+    head: list[tuple[str, Content]] = [
+        ("Name", call.bucket),
+        ("Prefix", encode(query.get("prefix", ""))),
+        ("Marker", encode(marker)),
+        ("MaxKeys", page.most),
+        *([("Delimiter", encode(delimiter))] if delimiter else []),
+        *([("EncodingType", "url")] if page.is_encoded else []),
+        ("IsTruncated", page.is_truncated),
+    ]
+    if page.is_truncated and delimiter:
+        head.append(("NextMarker", encode(page.last)))
+    return page.answer(head, call.owner)
+
+
+def _version_2(call: Call) -> Response:
+    query = call.query
+    token, after, delimiter = query.get("continuation-token"), query.get("start-after", ""), query.get("delimiter", "")
+    page = Page.read(call, _marker_of(token) if token else after)
+    encode = page.encode
+    head: list[tuple[str, Content]] = [
+        ("Name", call.bucket),
+        ("Prefix", encode(query.get("prefix", ""))),
+        ("KeyCount", page.count),
+        ("MaxKeys", page.most),
+        *([("Delimiter", encode(delimiter))] if delimiter else []),
+        *([("EncodingType", "url")] if page.is_encoded else []),
+        ("IsTruncated", page.is_truncated),
+        *([("ContinuationToken", token)] if token is not None else []),
+        *([("StartAfter", encode(after))] if after else []),
+    ]
+    if page.is_truncated:
+        head.append(("NextContinuationToken", urlsafe_b64encode(page.last.encode("utf-8", "surrogateescape")).decode()))
+    return page.answer(head, call.owner if query.get("fetch-owner", "").lower() == "true" else None)
+
+
+def _marker_of(token: str) -> str:
+    try:
+        # Without validation, invalid characters would be skipped and the token would select a different page.
+        return b64decode(token.encode(), b"-_", validate=True).decode()
+    except (NotBase64, ValueError):
+        raise S3Error("InvalidArgument", "The continuation token is not valid.") from None
+
+
+class Page:
+    """One page of a listing: its objects and its common prefixes, each in order. The next page begins after `last`."""
+
+    __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_encoded", "encode")
+
+    def __init__(self, listing: str | list[Row], most: int, *, is_encoded: bool) -> None:
+        """Takes the first `most` rows of a listing, which is given as JSON or as rows. Raises ValueError."""
+        self.most = most
+        self.is_encoded = is_encoded
+        self.encode: Encode = quoted if is_encoded else str
+        self.prefixes: list[str] = []
+        plain = plain_objects(listing) if isinstance(listing, str) else None
+        if plain is not None:
+            self.is_truncated = 0 < most < len(plain.names)
+            self.objects = Objects(*[column[:most] for column in plain])
+            self.last = self.objects.names[-1] if most else ""
+            return
+        rows: list[Row] = json.loads(listing) if isinstance(listing, str) else listing
+        self.is_truncated = 0 < most < len(rows)
+        rows = rows[:most]
+        self.objects = objects_of([row for row in rows if "name" in row])
+        self.prefixes = [row["subdir"] for row in rows if "subdir" in row]
+        self.last = str(rows[-1].get("name") or rows[-1].get("subdir")) if rows else ""
+
+    @classmethod
+    def read(cls, call: Call, marker: str) -> Page:
+        """Fetches the page after the marker, as the client's parameters specify it. Raises S3Error."""
+        most = limit_of(call, "max-keys", min(call.settings.max_bucket_listing, _ROWS_MAX - 1))
+        is_encoded = is_url_encoded(call)
+        prefix, delimiter = call.query.get("prefix", ""), call.query.get("delimiter", "")
+        # The request is sent even for max-keys=0, to check that the bucket exists and the client may list it.
+        parameters = {
+            "limit": str(max(most, 1) + 1),
+            "marker": common_prefix(marker, prefix, delimiter) or marker,
+            "prefix": prefix,
+            "delimiter": delimiter,
+        }
+        query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
+        response = call.ask("GET", query=f"format=json&{query}", facts={keys.TAKES_ROWS: True})
+        if not response.is_success:
+            raise call.failure(response)
+        is_text = not isinstance(response.body, ListingRows)
+        try:
+            listing = response.read(LISTING_BYTES_MAX).decode() if is_text else rows_of(response)
+            return cls(listing, most, is_encoded=is_encoded)
+        except (ValueError, BodyTooLarge):
+            raise S3Error("InternalError") from None
+
+    @property
+    def count(self) -> int:
+        return len(self.objects.names) + len(self.prefixes)
+
+    def answer(self, head: Sequence[tuple[str, Content]], owner: str | None) -> Response:
+        """Renders the page. If owner is given, it is shown as the owner of every object."""
+        shown = "" if owner is None else element("Owner", [("ID", owner), ("DisplayName", owner)])
+        sizes, etags, names, modified = self.objects
+        contents = [
+            f"<Contents><Key>{name}</Key><LastModified>{moment}</LastModified><ETag>&quot;{etag}&quot;</ETag>"
+            f"<Size>{size}</Size>{shown}<StorageClass>STANDARD</StorageClass></Contents>"
+            for size, etag, name, moment in zip(
+                sizes,
+                etags,
+                shown_names(names, is_encoded=self.is_encoded),
+                [shown_time(text) for text in modified],
+                strict=True,
+            )
+        ]
+        prefixes = [
+            f"<CommonPrefixes><Prefix>{prefix}</Prefix></CommonPrefixes>"
+            for prefix in shown_names(self.prefixes, is_encoded=self.is_encoded)
+        ]
+        text = "".join([element(name, value) for name, value in head] + contents + prefixes)
+        body = f'{HEAD}<ListBucketResult xmlns="{NAMESPACE}">{text}</ListBucketResult>'.encode()
+        return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
+
+
+def common_prefix(key: str, prefix: str, delimiter: str) -> str:
+    """Returns the common prefix that a listing shows in place of a key, or "" if there is none.
+
+    S3 lists only the common prefixes that sort after the marker. A marker inside one therefore skips all of it, whereas
+    the Swift API skips only a common prefix that equals the marker.
+    """
+    end = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
+    return "" if end < 0 else key[: end + len(delimiter)]
+
+
+def limit_of(call: Call, name: str, most: int) -> int:
+    """Returns the page size in the named query parameter, capped at `most`. Raises S3Error."""
+    text = call.query.get(name)
+    if text is None or text == "":
+        return most
+    if not (text.isascii() and text.isdigit()):
+        raise S3Error("InvalidArgument", f"{name} must be a non-negative integer.", {"ArgumentName": name})
+    return min(int(text[:10]), most)
+
+
+def is_url_encoded(call: Call) -> bool:
+    """Returns whether the client requests encoding-type=url. Raises S3Error for any other encoding."""
+    kind = call.query.get("encoding-type")
+    if kind not in (None, "", "url"):
+        raise S3Error("InvalidArgument", "The only supported encoding-type is url.", {"ArgumentName": "encoding-type"})
+    return kind == "url"
+
+
+OPERATIONS = {("GET", "bucket", ""): list_objects}

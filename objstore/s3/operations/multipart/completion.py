@@ -1,0 +1,326 @@
+"""CompleteMultipartUpload. The resulting object is a static large object of the parts, which both APIs can read.
+
+The listing of the parts normally supplies everything that is needed. A row can lag behind its part, so the object
+servers are queried if the row disagrees with the client or the part was replaced. An object with more than
+PARTS_PER_MANIFEST parts gets nested manifests of that many parts each. A range request then reads two short manifests,
+however many parts there are.
+
+The steps are to store the object, to store a completion record, and to delete the upload's record. After a crash
+between them, the client completes the upload again. A client that completes a finished upload gets the original result.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from xml.etree.ElementTree import Element
+
+from objstore.core.http.headers import environ_key
+from objstore.core.names import quoted, text_of
+from objstore.core.uploads import KEY, PART_NUMBER_MAX, PARTS, S3_ETAG, UPLOAD_ID, State, upload_name
+from objstore.http.server.gateways import url_scheme
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Hidden, KnownSegment
+from objstore.http.wsgi.response import Response
+from objstore.runtime.concurrency.bounded_map import several
+from objstore.s3.call import VERSION_ID, Call, written_version
+from objstore.s3.conditions import WriteCondition
+from objstore.s3.heartbeat import patient
+from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
+from objstore.s3.operations.multipart.policy_values import STORED as POLICY_VALUES
+from objstore.s3.operations.multipart.policy_values import continued_upload
+from objstore.s3.operations.multipart.upload import KIND, Part, Upload, kind_of
+from objstore.s3.protocol import checksums
+from objstore.s3.protocol.checksums import Checksum
+from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.errors import S3Error
+from objstore.wire.container_update import ROW_ETAG, SENT_OVERRIDE
+
+TOGETHER = 128
+"""The most parts in one manifest, which then has about 30 KB."""
+_CONCURRENCY = 8
+_OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
+_INHERITED = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
+_INHERITED_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transient-sysmeta-")
+_NOT_INHERITED = frozenset({KIND, POLICY_VALUES, ROW_ETAG})
+_SWIFTS_TYPE, _SWIFTS_HAS_TYPE = "x-object-sysmeta-s3api-content-type", "x-object-sysmeta-s3api-has-content-type"
+_PUT_MANIFEST = "multipart-manifest=put"
+_ROW_SIZE = f"{SENT_OVERRIDE}size"
+"""Set to 0 for manifests, because the parts already count towards the bucket's size. Listings show the full size."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """A part as the client lists it. checksums holds the stated values by algorithm."""
+
+    number: int
+    etag: str
+    checksums: Mapping[str, str]
+
+
+def complete(call: Call) -> Response:
+    upload = continued_upload(call)
+    requested = wanted_parts(parsed(call.body(), "CompleteMultipartUpload"))
+    return patient(call.environ, lambda: _complete_or_replay(call, upload, requested))
+
+
+def _complete_or_replay(call: Call, upload: Upload, requested: Sequence[Wanted]) -> Response:
+    record = _Record(call, upload)
+    try:
+        result = _complete(call, upload, requested, record)
+    except S3Error as error:
+        found = record.read() if error.code == "NoSuchUpload" else None
+        if found is None:
+            raise
+        result = found
+    return _response(call, result)
+
+
+def _complete(call: Call, upload: Upload, requested: Sequence[Wanted], record: _Record) -> _Result:
+    """Validates the parts, stores the object and the completion record, and deletes the leftovers. Raises S3Error."""
+    upload_headers = upload.begun()
+    known = {part.number: part for part in upload.current_parts()}
+    parts = several(_CONCURRENCY, lambda each: _matching_part(upload, each, known.get(each.number)), requested)
+    _check_sizes(call, parts)
+    kind = kind_of(upload_headers)
+    checksum = kind.of_parts([(part.checksum, part.size) for part in parts]) if kind is not None else None
+    _check_checksum(call, kind, checksum)
+    result = _store_object(
+        call, upload, upload_headers, parts, _Result(_etag(parts), checksum, is_chosen=_is_chosen(kind))
+    )
+    record.write(result)
+    unused = sorted(known.keys() - {part.number for part in parts})
+    upload.delete([upload.name, *(upload.part_name(number) for number in unused)])
+    return result
+
+
+# Validating the request
+
+
+def wanted_parts(root: Element) -> list[Wanted]:
+    """Parses the list of parts in the request's body. Raises S3Error."""
+    found: list[Wanted] = []
+    for element in root.findall("Part"):
+        number, etag = text_in(element, "PartNumber") or "", text_in(element, "ETag")
+        if not (number.isascii() and number.isdigit()) or etag is None:
+            raise S3Error("MalformedXML", "Every Part element must have a PartNumber and an ETag.")
+        stated = {name: text_in(element, f"Checksum{name.upper()}") for name in checksums.SIZES}
+        values = {name: value for name, value in stated.items() if value}
+        found.append(Wanted(int("0" + number.lstrip("0")[:9]), etag.strip('"').lower(), values))
+        if len(found) > PART_NUMBER_MAX:
+            raise S3Error("InvalidArgument", f"An upload can have at most {PART_NUMBER_MAX} parts.")
+        if len(found) > 1 and found[-1].number <= found[-2].number:
+            raise S3Error("InvalidPartOrder")
+    if not found:
+        raise S3Error("MalformedXML", "The request must list at least one Part.")
+    return found
+
+
+def _matching_part(upload: Upload, requested: Wanted, known: Part | None) -> Part:
+    """Returns the stored part that matches the client's entry. Raises S3Error."""
+    part = known
+    if part is None or part.etag != requested.etag:
+        part = upload.part(requested.number)
+    if part is None or part.etag != requested.etag:
+        raise _invalid(requested, "it is missing, or its ETag does not match")
+    checksum = part.checksum
+    if checksum is not None and requested.checksums.get(checksum.algorithm, checksum.value) != checksum.value:
+        raise _invalid(requested, f"its {checksum.algorithm.upper()} checksum does not match")
+    return part
+
+
+def _invalid(requested: Wanted, why: str) -> S3Error:
+    fields = {"PartNumber": str(requested.number), "ETag": requested.etag}
+    return S3Error("InvalidPart", f"Part {requested.number} cannot be used: {why}.", fields)
+
+
+def _check_sizes(call: Call, parts: Sequence[Part]) -> None:
+    """Raises S3Error if a part is too small or the total differs from x-amz-mp-object-size."""
+    least = call.settings.min_segment_size
+    small = next((part for part in parts[:-1] if part.size < least), None)
+    if small is not None:
+        fields = {"ProposedSize": str(small.size), "MinSizeAllowed": str(least), "PartNumber": str(small.number)}
+        raise S3Error("EntityTooSmall", fields=fields)
+    stated = call.environ.get(_OBJECT_SIZE)
+    size = sum(part.size for part in parts)
+    if stated is not None and stated != str(size):
+        raise S3Error("InvalidRequest", f"The parts total {size} bytes, but x-amz-mp-object-size is {stated[:20]}.")
+
+
+def _check_checksum(call: Call, kind: ChecksumKind | None, found: Checksum | None) -> None:
+    """Raises S3Error if the checksum or checksum type that the client states for the whole object is wrong."""
+    type_ = call.environ.get("HTTP_X_AMZ_CHECKSUM_TYPE")
+    if kind is not None and kind.is_chosen and type_ not in (None, kind.type):
+        raise S3Error("InvalidRequest", f"The upload was created with the checksum type {kind.type}.")
+    for algorithm in checksums.SIZES:
+        stated: str | None = call.header(checksums.HEADER + algorithm)
+        if stated is None:
+            continue
+        if found is None or found.algorithm != algorithm:
+            why = (
+                f"The upload was not created with the checksum algorithm {algorithm.upper()}, which this request names."
+            )
+            raise S3Error("InvalidRequest", why)
+        if stated not in (found.value, found.value.partition("-")[0]):
+            raise S3Error("BadDigest", f"The {algorithm.upper()} of the object is {found.value}, not {stated[:80]}.")
+
+
+def _is_chosen(kind: ChecksumKind | None) -> bool:
+    return kind is not None and kind.is_chosen
+
+
+def _etag(parts: Sequence[Part]) -> str:
+    """Returns the S3 ETag of an object that consists of these parts."""
+    digests = b"".join([bytes.fromhex(part.etag) for part in parts])
+    return f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-{len(parts)}"
+
+
+# Storing the object
+
+
+@dataclass(frozen=True, slots=True)
+class _Result:
+    """The result of a completion. The ETag is unquoted, and is_chosen is true if the client requested the checksum."""
+
+    etag: str
+    checksum: Checksum | None
+    version: str = ""
+    is_chosen: bool = False
+
+
+def _store_object(
+    call: Call, upload: Upload, upload_headers: Mapping[str, str], parts: Sequence[Part], result: _Result
+) -> _Result:
+    """Stores the object's manifest, and returns the result with the new version id. Raises S3Error."""
+    condition = WriteCondition.of(call)
+    if condition is not None:
+        condition.check()
+    commit = _Commit(upload)
+    segments = [
+        KnownSegment(f"/{upload.container}/{upload.part_name(part.number)}", part.etag, part.size, part.modified)
+        for part in parts
+        if part.size
+    ]
+    headers = _object_headers(upload_headers)
+    headers[environ_key(_ROW_SIZE)] = "0"
+    headers[environ_key(UPLOAD_ID)] = upload.id
+    headers[environ_key(S3_ETAG)] = result.etag
+    headers[environ_key(ROW_ETAG)] = f"; s3_etag={result.etag}"
+    if result.checksum is not None:
+        headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
+    if len(segments) > TOGETHER:
+        headers[environ_key(PARTS)] = f"{len(segments)}/{TOGETHER}"
+        firsts = range(0, len(segments), TOGETHER)
+        segments = several(_CONCURRENCY, lambda first: _store_nested_manifest(call, upload, segments, first), firsts)
+    facts = {keys.SEGMENTS: segments, keys.BEFORE_COMMIT: commit.refusal}
+    response = call.forward("PUT", query=_PUT_MANIFEST, headers=headers, condition=condition, facts=facts)
+    if not response.is_success:
+        if commit.problem is not None:
+            response.discard()
+            raise commit.problem
+        raise call.failure(response)
+    response.discard()
+    return replace(result, version=response.headers.get(VERSION_ID, ""))
+
+
+class _Commit:
+    """The check, just before the object is committed, that no other request has aborted or completed the upload.
+
+    problem: The reason for a refusal.
+    """
+
+    def __init__(self, upload: Upload) -> None:
+        self.problem: S3Error | None = None
+        self._upload = upload
+
+    def refusal(self) -> Response | None:
+        """Returns a response that refuses the commit, or None. Implements BeforeCommit."""
+        try:
+            self._upload.begun(is_newest=True)
+        except S3Error as error:
+            self.problem = error
+            return Response(error.status)
+        return None
+
+
+def _store_nested_manifest(call: Call, upload: Upload, segments: Sequence[KnownSegment], first: int) -> KnownSegment:
+    """Stores a nested manifest of some parts, and returns it as a segment for the object's manifest. Raises S3Error."""
+    some = segments[first : first + TOGETHER]
+    name = upload.manifest_name(first + 1)
+    facts = {**upload.place(name), keys.SEGMENTS: some}
+    response = call.ask(
+        "PUT", key=call.key, query=_PUT_MANIFEST, headers={KEY: quoted(call.key), _ROW_SIZE: "0"}, facts=facts
+    )
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    size = sum(segment.size for segment in some)
+    return KnownSegment(f"/{upload.container}/{name}", response.headers["etag"].strip('"'), size, is_manifest=True)
+
+
+def _object_headers(upload_headers: Mapping[str, str]) -> dict[str, str]:
+    """Returns the object's headers from CreateMultipartUpload, as environ keys."""
+    found = {"CONTENT_TYPE": upload_headers.get("content-type", "")}
+    if _SWIFTS_HAS_TYPE in upload_headers:
+        found["CONTENT_TYPE"] = upload_headers.get(_SWIFTS_TYPE, "")
+    for name, value in upload_headers.items():
+        is_inherited = name in _INHERITED or name.startswith(_INHERITED_PREFIXES)
+        if is_inherited and name not in _NOT_INHERITED and name not in (_SWIFTS_TYPE, _SWIFTS_HAS_TYPE):
+            found[environ_key(name)] = value
+    return found
+
+
+class _Record:
+    """The completion record, which serves repeated requests and lasts as long as the upload's parts."""
+
+    def __init__(self, call: Call, upload: Upload) -> None:
+        self._call = call
+        self._entries = {keys.HIDDEN: Hidden(upload_name(State.DONE, call.key, upload.id))}
+        self._upload = upload.id
+
+    def read(self) -> _Result | None:
+        """Returns the recorded result, or None if there is no record. Raises S3Error."""
+        response = self._call.ask("HEAD", key=self._call.key, facts=self._entries)
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
+            return None
+        if not response.is_success:
+            raise self._call.failure(response)
+        headers = response.headers
+        checksum = Checksum.load(headers.get(checksums.STORED, ""))
+        return _Result(headers.get(S3_ETAG, ""), checksum, headers.get(_VERSION, ""))
+
+    def write(self, result: _Result) -> None:
+        """Stores the record. Raises S3Error."""
+        headers = {UPLOAD_ID: self._upload, S3_ETAG: result.etag, "content-type": "application/octet-stream"}
+        if result.version:
+            headers[_VERSION] = result.version
+        if result.checksum is not None:
+            headers[checksums.STORED] = result.checksum.stored
+        response = self._call.ask("PUT", key=self._call.key, headers=headers, facts=self._entries)
+        if not response.is_success:
+            raise self._call.failure(response)
+        response.discard()
+
+
+_VERSION = "x-object-sysmeta-objstore-version"
+
+
+def _response(call: Call, result: _Result) -> Response:
+    environ = call.environ
+    place = f"{url_scheme(environ)}://{environ.get('HTTP_HOST', '')}"
+    content: list[tuple[str, Content]] = [
+        ("Location", place + quoted(text_of(environ["PATH_INFO"]))),
+        ("Bucket", call.bucket),
+        ("Key", call.key),
+        ("ETag", f'"{result.etag}"'),
+    ]
+    if result.checksum is not None:
+        content += [(result.checksum.element, result.checksum.value), ("ChecksumType", result.checksum.type)]
+    headers = {"content-type": "application/xml", **written_version({VERSION_ID: result.version or "null"})}
+    return Response(HTTPStatus.OK, headers, document("CompleteMultipartUploadResult", content))
+
+
+OPERATIONS = {("POST", "object", "uploadId"): complete}

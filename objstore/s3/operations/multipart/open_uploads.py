@@ -1,0 +1,79 @@
+"""Enumerates a bucket's open uploads in listing order, including those that Swift's own S3 API created."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from objstore.core.names import quoted
+from objstore.core.row_etag import split
+from objstore.core.uploads import AFTER_IDS, State, parse_upload, swifts_container, upload_name
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Hidden
+from objstore.s3.call import Call
+from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
+from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, Parties, rows_of
+from objstore.s3.protocol.documents import Content
+
+_SWIFTS_MARKER = re.compile(r"(.+)/([A-Za-z0-9_=-]{48})", re.DOTALL).fullmatch
+_SWIFTS_PART = re.compile(r"(.+/[A-Za-z0-9_=-]{48}/)[0-9]+", re.DOTALL).fullmatch
+_AFTER_NUMBERS, _AFTER_IDS = ":", "~"
+
+
+class Begun(NamedTuple):
+    """An upload in progress. modified has the format of Swift listings, and kind is None if it is unknown."""
+
+    key: str
+    upload: str = ""
+    modified: str = ""
+    kind: ChecksumKind | None = None
+    parties: Parties = Parties()
+
+
+def own_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
+    """Yields this store's open uploads after the markers. Raises S3Error."""
+    marker = upload_name(State.OPEN, key_marker, upload_marker or AFTER_IDS) if key_marker else ""
+    while True:
+        query = f"format=json&prefix={quoted(State.OPEN.prefix + prefix)}&marker={quoted(marker)}"
+        rows = rows_of(call, call.ask("GET", query=query, facts={keys.HIDDEN: Hidden("")}))
+        for row in rows:
+            parsed = parse_upload(row["name"])
+            if parsed is not None:
+                kind = split(row["hash"])[1].get(CHECKSUM_PARAMETER, "").replace("/", "; ")
+                yield Begun(
+                    parsed[1], parsed[2], row["last_modified"], ChecksumKind.load(kind), Parties.load(row["hash"])
+                )
+        if not rows:
+            return
+        marker = rows[-1]["name"]
+
+
+def swifts_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> list[Begun]:
+    """Returns the uploads after the markers that Swift's own S3 API created. Their parts are listed too, and
+    skipped."""
+    container = swifts_container(call.bucket)
+    if not call.info(call.account, container).exists:
+        return []
+    after = (key_marker, upload_marker or _AFTER_IDS) if key_marker else ("", "")
+    marker = key_marker
+    uploads: list[Begun] = []
+    while True:
+        query = f"format=json&prefix={quoted(prefix)}&marker={quoted(marker)}"
+        rows = rows_of(call, call.ask("GET", bucket=container, query=query))
+        for row in rows:
+            found = _SWIFTS_MARKER(row["name"])
+            if found is not None and (found[1], found[2]) > after:
+                uploads.append(Begun(found[1], found[2], row["last_modified"]))
+        if not rows:
+            return sorted(uploads)
+        marker = rows[-1]["name"]
+        part = _SWIFTS_PART(marker)
+        if part is not None:
+            marker = part[1] + _AFTER_NUMBERS
+
+
+def kind_elements(kind: ChecksumKind | None) -> list[tuple[str, Content]]:
+    if kind is None or not kind.is_chosen:
+        return []
+    return [("ChecksumAlgorithm", kind.algorithm.upper()), ("ChecksumType", kind.type)]

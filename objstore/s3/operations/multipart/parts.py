@@ -1,0 +1,210 @@
+"""UploadPart, UploadPartCopy and ListParts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from objstore.core.http.headers import environ_key, title
+from objstore.core.http.ranges import Span
+from objstore.core.names import quoted
+from objstore.core.uploads import KEY, PART_NUMBER_MAX
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import IteratorInput, SubResponse
+from objstore.s3.auth.payload import Payload
+from objstore.s3.call import Call
+from objstore.s3.heartbeat import patient
+from objstore.s3.operations.copying import COPY_BYTES_MAX, SOURCE_HEADER, VERSION_ID, CopySource
+from objstore.s3.operations.listings import limit_of
+from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
+from objstore.s3.operations.multipart.open_uploads import kind_elements
+from objstore.s3.operations.multipart.policy_values import continued_upload
+from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, Parties, Upload, kind_of
+from objstore.s3.protocol import checksums
+from objstore.s3.protocol.checksums import Checksum
+from objstore.s3.protocol.documents import Content, document
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.times import modified, shown_time
+from objstore.wire.container_update import ROW_ETAG
+
+XML = {"content-type": "application/xml"}
+_TYPE = {"CONTENT_TYPE": "application/octet-stream"}
+_RANGE = re.compile(r"bytes=([0-9]{1,18})-([0-9]{1,18})").fullmatch
+_ROW_ETAG = title(ROW_ETAG)
+
+
+def put(call: Call) -> Response:
+    """Handles UploadPart, and UploadPartCopy if the request names a copy source."""
+    number = _number(call)
+    upload = continued_upload(call)
+    if SOURCE_HEADER in call.environ:
+        return patient(call.environ, lambda: _copy(call, upload, number))
+    if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
+        raise S3Error("MissingContentLength")
+    kind = kind_of(upload.begun())
+    if call.payload is None:
+        call.payload = Payload(call.environ["wsgi.input"])
+    stated = call.payload.algorithm
+    if kind is not None and kind.is_chosen and stated not in (None, kind.algorithm):
+        why = f"This upload uses the checksum algorithm {kind.algorithm.upper()}, not {str(stated).upper()}."
+        raise S3Error("InvalidRequest", why)
+    md5 = checksums.md5_of_header(call.environ)
+    _, etag = _store_part(call, upload, number, call.payload, kind, {} if md5 is None else {"HTTP_ETAG": md5})
+    headers = {"etag": f'"{etag}"'}
+    checksum = call.payload.checksum or (call.payload.found if kind is not None and kind.is_chosen else None)
+    if checksum is not None:
+        headers[checksums.HEADER + checksum.algorithm] = checksum.value
+    return Response(HTTPStatus.OK, headers)
+
+
+def _number(call: Call) -> int:
+    """Returns the validated partNumber. Raises S3Error."""
+    text = call.query.get("partNumber", "")
+    is_number = text.isascii() and text.isdigit() and len(text) < 10
+    if not is_number or not 1 <= int(text) <= call.settings.max_upload_part_num:
+        why = f"partNumber must be an integer from 1 to {call.settings.max_upload_part_num}."
+        raise S3Error("InvalidArgument", why, {"ArgumentName": "partNumber", "ArgumentValue": text[:80]})
+    return int(text)
+
+
+def _store_part(
+    call: Call, upload: Upload, number: int, payload: Payload, kind: ChecksumKind | None, headers: Mapping[str, str]
+) -> tuple[SubResponse, str]:
+    """Stores a part, and returns the successful response and the part's ETag. Raises S3Error."""
+    if kind is not None:
+        payload.find(kind.algorithm)
+    end = _CommitHooks(upload, number, payload)
+    facts = {**upload.place(upload.part_name(number)), keys.UPLOAD_FOOTERS: end, keys.BEFORE_COMMIT: end.refusal}
+    headers = {**_TYPE, environ_key(KEY): quoted(call.key), **headers}
+    response = call.forward("PUT", headers=headers, has_body=True, facts=facts)
+    if not response.is_success:
+        if end.problem is not None:
+            response.discard()
+            raise end.problem
+        raise call.failure(response)
+    response.discard()
+    return response, call.stored_etag(response, headers.get("HTTP_ETAG"))
+
+
+class _CommitHooks:
+    """The callbacks that the proxy runs when a part's body has arrived. problem is the reason for a refusal."""
+
+    def __init__(self, upload: Upload, number: int, payload: Payload) -> None:
+        self.problem: S3Error | None = None
+        self._upload = upload
+        self._number = number
+        self._payload = payload
+
+    def refusal(self) -> Response | None:
+        """Refuses the part if its body is invalid or its replacement cannot be recorded. Implements BeforeCommit."""
+        refused = self._payload.refusal()
+        if refused is not None:
+            return refused
+        try:
+            self._upload.note_replacement(self._number, self._payload.found)
+        except S3Error as error:
+            self.problem = error
+            return Response(error.status)
+        return None
+
+    def footers(self) -> Mapping[str, str]:
+        """Returns the checksum for the part and its listing row. Implements UploadFooters.
+
+        With the checksum in the row, completing the upload needs no request for each part.
+        """
+        found = self._payload.found
+        if found is None:
+            return self._payload.footers()
+        row = f"; {CHECKSUM_PARAMETER}={found.algorithm}:{found.value}"
+        return {title(checksums.STORED): found.stored, _ROW_ETAG: row}
+
+
+def _copy(call: Call, upload: Upload, number: int) -> Response:
+    source = CopySource.of(call)
+    found = source.head(call)
+    span = _span(call, int(found.get("content-length", "0")))
+    kind = kind_of(upload.begun())
+    headers = {"x-newest": "true", "if-match": found["etag"]}
+    if "HTTP_X_AMZ_COPY_SOURCE_RANGE" in call.environ:
+        headers["range"] = f"bytes={span.start}-{span.stop - 1}"
+    read = call.ask(
+        "GET", account=source.account, bucket=source.bucket, key=source.key, query=source.query, headers=headers
+    )
+    try:
+        if not read.is_success:
+            raise call.failure(read)
+        call.payload = Payload(IteratorInput(read.body, span.size), size=span.size)
+        response, etag = _store_part(call, upload, number, call.payload, kind, {"CONTENT_LENGTH": str(span.size)})
+    finally:
+        read.close()
+    content: list[tuple[str, Content]] = [
+        ("LastModified", shown_time(modified(response.headers).isoformat)),
+        ("ETag", f'"{etag}"'),
+    ]
+    if kind is not None and kind.is_chosen and call.payload.found is not None:
+        content += _checksum(call.payload.found)
+    shown = dict(XML)
+    if VERSION_ID in found:
+        shown["x-amz-copy-source-version-id"] = found[VERSION_ID]
+    return Response(HTTPStatus.OK, shown, document("CopyPartResult", content))
+
+
+def _span(call: Call, size: int) -> Span:
+    """Returns the byte range of the source that the client requests. Raises S3Error."""
+    text = call.environ.get("HTTP_X_AMZ_COPY_SOURCE_RANGE")
+    if text is None:
+        span = Span(0, size)
+    else:
+        match = _RANGE(text)
+        if match is None or int(match[1]) > int(match[2]):
+            why = "x-amz-copy-source-range must have the form bytes=first-last."
+            raise S3Error("InvalidArgument", why, {"ArgumentName": "x-amz-copy-source-range"})
+        span = Span(int(match[1]), int(match[2]) + 1)
+        if span.stop > size:
+            raise S3Error("InvalidRange", f"The range ends beyond the source, which has {size} bytes.")
+    if span.size > COPY_BYTES_MAX:
+        raise S3Error("InvalidRequest", "A part cannot be larger than 5 GiB.")
+    return span
+
+
+def list_parts(call: Call) -> Response:
+    upload = Upload.of(call)
+    upload_headers = upload.begun()
+    kind = kind_of(upload_headers)
+    limit = limit_of(call, "max-parts", call.settings.max_parts_listing)
+    marker = limit_of(call, "part-number-marker", PART_NUMBER_MAX) if call.query.get("part-number-marker") else 0
+    found = upload.current_parts(marker, limit + 1)
+    shown, is_truncated = found[:limit], 0 < limit < len(found)
+    content: list[tuple[str, Content]] = [
+        ("Bucket", call.bucket),
+        ("Key", call.key),
+        ("UploadId", upload.id),
+        *Parties.load(upload_headers.get(KIND, "")).elements(call.owner),
+        ("StorageClass", "STANDARD"),
+        ("PartNumberMarker", marker),
+        ("NextPartNumberMarker", shown[-1].number if shown else marker),
+        ("MaxParts", limit),
+        ("IsTruncated", is_truncated),
+        *kind_elements(kind),
+    ]
+    is_chosen = kind is not None and kind.is_chosen
+    for part in shown:
+        element: list[tuple[str, Content]] = [
+            ("PartNumber", part.number),
+            ("LastModified", shown_time(part.modified)),
+            ("ETag", f'"{part.etag}"'),
+            ("Size", part.size),
+        ]
+        if is_chosen and part.checksum is not None:
+            element += _checksum(part.checksum)
+        content.append(("Part", element))
+    return Response(HTTPStatus.OK, XML, document("ListPartsResult", content))
+
+
+def _checksum(checksum: Checksum) -> list[tuple[str, Content]]:
+    return [(checksum.element, checksum.value)]
+
+
+OPERATIONS = {("PUT", "object", "uploadId"): put, ("GET", "object", "uploadId"): list_parts}

@@ -1,0 +1,309 @@
+"""The stored form of a multipart upload: a record and its parts.
+
+The record is an empty object with the metadata of the future object. The record and the parts are in the bucket's
+hidden container (core/uploads.py), where no client sees them. An upload that Swift's own S3 API created is in a
+separate container, and is continued there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from urllib.parse import quote, unquote
+
+from objstore.core.names import quoted, wsgi_of
+from objstore.core.row_etag import split
+from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import (
+    MARKS_HUNDREDS,
+    PART_NUMBER_MAX,
+    State,
+    again_name,
+    hidden_container,
+    is_id,
+    manifest_name,
+    part_name,
+    parts_prefix,
+    swifts_container,
+    swifts_prefix,
+    upload_name,
+)
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Hidden
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.runtime.concurrency.bounded_map import several
+from objstore.s3.call import Call
+from objstore.s3.operations.listings import LISTING_BYTES_MAX
+from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
+from objstore.s3.protocol import checksums
+from objstore.s3.protocol.checksums import Checksum
+from objstore.s3.protocol.documents import Content
+from objstore.s3.protocol.errors import S3Error
+
+KIND = "x-object-sysmeta-objstore-upload"
+"""A header of the upload's record. It holds the future object's ChecksumKind and the UploadAccounts."""
+_READ_CONCURRENCY = _DELETE_CONCURRENCY = 8
+CHECKSUM_PARAMETER = "checksum"
+"""A parameter in listing rows. A part has `<algorithm>:<base64>`, and an upload has its kind with `/` for `; `."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A stored part. modified has the format of Swift listings."""
+
+    number: int
+    etag: str
+    size: int
+    modified: str = ""
+    checksum: Checksum | None = None
+
+
+class Upload:
+    """One multipart upload of the call's key. container is the name, as text, of the container with its parts."""
+
+    def __init__(self, call: Call, upload: str, *, is_authorized: bool = False) -> None:
+        """is_authorized lets the client see the parts, which otherwise requires permission to write to the bucket."""
+        self.id = upload
+        self._is_authorized = is_authorized
+        self._call = call
+        self._is_swifts = not is_id(upload)
+        bucket = call.bucket
+        self.container = swifts_container(bucket) if self._is_swifts else hidden_container(bucket)
+        self._prefix = swifts_prefix(call.key, upload) if self._is_swifts else parts_prefix(upload)
+
+    @classmethod
+    def of(cls, call: Call) -> Upload:
+        """Returns the upload that the request's uploadId names. Raises S3Error."""
+        upload = call.query["uploadId"]
+        if not upload or "/" in upload or "\0" in upload:
+            raise S3Error("NoSuchUpload", fields={"UploadId": upload})
+        return cls(call, upload)
+
+    @property
+    def name(self) -> str:
+        """The name of the upload's record."""
+        if self._is_swifts:
+            return self._prefix[:-1]
+        return upload_name(State.OPEN, self._call.key, self.id)
+
+    def part_name(self, number: int) -> str:
+        return f"{self._prefix}{number}" if self._is_swifts else part_name(self.id, number)
+
+    def manifest_name(self, first: int) -> str:
+        """Returns the name of the nested manifest that begins with the part at position `first`, counting from 1."""
+        return f"{self._prefix}m{first:05d}" if self._is_swifts else manifest_name(self.id, first)
+
+    def place(self, name: str) -> Mapping[str, Any]:
+        """Returns the environ entries that redirect S3Call.forward() to the named object of this upload."""
+        if self._is_swifts:
+            return {"PATH_INFO": wsgi_of(self._call.path(self._call.account, self.container, name))}
+        return {keys.HIDDEN: Hidden(name)}
+
+    def ask(self, method: str, name: str, *, query: str = "", headers: Mapping[str, str] | None = None) -> SubResponse:
+        """Sends a subrequest for an object of the upload, or for its container if the name is ""."""
+        bucket, key, facts = self._call.bucket, self._call.target.key, {keys.HIDDEN: Hidden(name)}
+        if self._is_swifts:
+            bucket, key, facts = self.container, name or None, {}
+        return self._call.ask(
+            method, bucket=bucket, key=key, query=query, headers=headers, is_authorized=self._is_authorized, facts=facts
+        )
+
+    def begun(self, *, is_newest: bool = False) -> Mapping[str, str]:
+        """Returns the headers of the upload's record. Raises S3Error if the upload does not exist or has ended.
+
+        is_newest: Use the newest state that any single replica has.
+        """
+        response = self.ask("HEAD", self.name, headers={"x-newest": "true"} if is_newest else None)
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
+            raise self.missing()
+        if not response.is_success:
+            raise self._call.failure(response)
+        return response.headers
+
+    def end(self) -> None:
+        """Aborts the upload and deletes its parts. Raises S3Error."""
+        if self._is_swifts:
+            self.begun()
+            names = [self.name, *(self.part_name(part.number) for part in self.parts())]
+            self.delete(names)
+            return
+        facts = {keys.HIDDEN: Hidden(self.name, takes_parts=True)}
+        response = self._call.ask("DELETE", key=self._call.key, facts=facts)
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
+            raise self.missing()
+        if not response.is_success:
+            raise self._call.failure(response)
+
+    def delete(self, names: Sequence[str]) -> None:
+        """Deletes the named objects of the upload. Raises S3Error."""
+        for response in several(_DELETE_CONCURRENCY, lambda name: self.ask("DELETE", name), names):
+            response.discard()
+            if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
+                raise self._call.failure(response)
+
+    def missing(self) -> S3Error:
+        return S3Error("NoSuchUpload", fields={"UploadId": self.id})
+
+    # Parts
+
+    def parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[Part]:
+        """Returns the listed parts whose numbers are greater than `after`, in order. Raises S3Error."""
+        if self._is_swifts:
+            # These numbers have no leading zeros, so the listing has 10 before 2.
+            found = sorted(self._listed(""), key=lambda part: part.number)
+            return [part for part in found if part.number > after][:most]
+        found = []
+        for part in self._listed(self.part_name(after) if after else "", most):
+            found.append(part)
+            if len(found) == most:
+                break
+        return found
+
+    def current_parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[Part]:
+        """Works like parts(), but queries the object servers for parts that may have been replaced. Raises S3Error.
+
+        The listing row of a replaced part can be out of date.
+        """
+        found = self.parts(after, most)
+        if not found:
+            return found
+        hundreds = self._replaced(sorted({part.number // 100 for part in found}))
+        current = several(
+            _READ_CONCURRENCY, lambda part: self.part(part.number) if part.number // 100 in hundreds else part, found
+        )
+        return [part for part in current if part is not None]
+
+    def completed_part(self, position: int, count: int) -> Part | None:
+        """Returns the part at a position, counted from 1, of a completed upload with `count` parts. Raises S3Error.
+
+        The client may have skipped part numbers. The result is None while unused parts still make the position
+        ambiguous.
+        """
+        if not self.parts(count, 1):
+            return self.part(position)
+        listed = self.parts()
+        return self.part(listed[position - 1].number) if position <= len(listed) == count else None
+
+    def note_replacement(self, number: int, checksum: Checksum | None) -> None:
+        """Records, before a part is stored, that it replaces a part with a different checksum. Raises S3Error.
+
+        The part's row may then be out of date. If two uploads of a new part run concurrently, neither records it.
+        """
+        if self._is_swifts:
+            return
+        old = self.part(number)
+        if old is None or (checksum is not None and old.checksum == checksum):
+            return
+        # The marker for this group of 100 parts comes first, because readers check it only if the other marker exists.
+        self._create_marker(again_name(self.id, number // 100))
+        self._create_marker(again_name(self.id))
+
+    def _create_marker(self, name: str) -> None:
+        """Creates a replacement marker. Raises S3Error."""
+        # An existing marker is kept. One without MARKS_HUNDREDS is from an earlier release and covers all parts.
+        headers = {"content-type": "application/octet-stream", MARKS_HUNDREDS: "yes", "if-none-match": "*"}
+        response = self.ask("PUT", name, headers=headers)
+        response.discard()
+        if not response.is_success and response.status != HTTPStatus.PRECONDITION_FAILED:
+            raise self._call.failure(response)
+
+    def _replaced(self, hundreds: Sequence[int]) -> Collection[int]:
+        """Returns those groups of 100 parts in which a part may have been replaced. Raises S3Error."""
+        if self._is_swifts:
+            return hundreds  # Swift's servers do not record replacements.
+        marker = self._read_marker(again_name(self.id))
+        if marker is None:
+            return ()
+        if MARKS_HUNDREDS not in marker:
+            return hundreds
+        markers = several(_READ_CONCURRENCY, lambda hundred: self._read_marker(again_name(self.id, hundred)), hundreds)
+        return {hundred for hundred, found in zip(hundreds, markers, strict=True) if found is not None}
+
+    def _read_marker(self, name: str) -> Mapping[str, str] | None:
+        """Returns the headers of a marker, or None if it does not exist. Raises S3Error."""
+        response = self.ask("HEAD", name, headers={"x-newest": "true"})
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
+            return None
+        if not response.is_success:
+            raise self._call.failure(response)
+        return response.headers
+
+    def _listed(self, marker: str, most: int = PART_NUMBER_MAX) -> Iterator[Part]:
+        """Yields the listed parts after the marker. A small `most` limits the page size; otherwise pages are full."""
+        limit = f"&limit={most}" if most <= self._call.settings.max_bucket_listing else ""
+        while True:
+            query = f"format=json&prefix={quoted(self._prefix)}&marker={quoted(marker)}{limit}"
+            rows = rows_of(self._call, self.ask("GET", "", query=query))
+            for row in rows:
+                number = row["name"][len(self._prefix) :]
+                if number.isascii() and number.isdigit():
+                    yield _part(int(number), row)
+            if not rows:
+                return
+            marker = rows[-1]["name"]
+
+    def part(self, number: int) -> Part | None:
+        """Returns a part as the object servers have it, regardless of the listing. Raises S3Error."""
+        response = self.ask("HEAD", self.part_name(number), headers={"x-newest": "true"})
+        response.discard()
+        if response.status == HTTPStatus.NOT_FOUND:
+            return None
+        if not response.is_success:
+            raise self._call.failure(response)
+        headers = response.headers
+        checksum = Checksum.load(headers.get(checksums.STORED, ""))
+        modified = Timestamp.parse(headers["x-timestamp"]).isoformat
+        return Part(number, headers["etag"].strip('"'), int(headers["content-length"]), modified, checksum)
+
+
+class Parties(NamedTuple):
+    """The account that created an upload and the account that will own its object. "" means the bucket's owner."""
+
+    initiator: str = ""
+    owner: str = ""
+
+    @classmethod
+    def load(cls, text: str) -> Parties:
+        """Parses the upload's KIND header or the hash of its row."""
+        parameters = split(text)[1]
+        return cls(*(unquote(parameters.get(name, "")) for name in cls._fields))
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """The parameters that are added to the upload's KIND header and to its row."""
+        return {name: quote(account, safe="") for name, account in self._asdict().items() if account}
+
+    def elements(self, bucket_owner: str) -> list[tuple[str, Content]]:
+        return [
+            (name, [("ID", account or bucket_owner), ("DisplayName", account or bucket_owner)])
+            for name, account in (("Initiator", self.initiator), ("Owner", self.owner))
+        ]
+
+
+def kind_of(headers: Mapping[str, str]) -> ChecksumKind | None:
+    """Returns the checksum kind in the headers of an upload's record."""
+    return ChecksumKind.load(headers.get(KIND, ""))
+
+
+def rows_of(call: Call, answer: SubResponse) -> list[Row]:
+    """Returns the rows of a listing response. A missing container has none. Raises S3Error."""
+    if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
+        answer.discard()
+        return []
+    if not answer.is_success:
+        raise call.failure(answer)
+    found: list[Row] = call.json(answer, LISTING_BYTES_MAX)
+    return found
+
+
+def _part(number: int, row: Row) -> Part:
+    etag, parameters = split(row["hash"])
+    algorithm, _, value = parameters.get(CHECKSUM_PARAMETER, "").partition(":")
+    checksum = Checksum(algorithm, value) if algorithm in checksums.SIZES else None
+    return Part(number, etag, row["bytes"], row["last_modified"], checksum)

@@ -1,0 +1,128 @@
+"""CreateMultipartUpload, AbortMultipartUpload and ListMultipartUploads."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from functools import partial
+from heapq import merge
+from itertools import islice
+from urllib.parse import quote
+
+from objstore.authz.bucket_access import OBJECT_ACL
+from objstore.authz.s3_acl import stored_grants
+from objstore.core.http.headers import environ_key
+from objstore.core.row_etag import joined
+from objstore.core.uploads import new_id
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
+from objstore.runtime.clock import SystemClock
+from objstore.s3.access.initial import new_object_headers
+from objstore.s3.call import Call
+from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
+from objstore.s3.operations.multipart import policy_values
+from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
+from objstore.s3.operations.multipart.open_uploads import Begun, kind_elements, own_uploads, swifts_uploads
+from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, Parties, Upload
+from objstore.s3.operations.objects import check_storage_class
+from objstore.s3.protocol import tags
+from objstore.s3.protocol.documents import Content, document
+from objstore.s3.protocol.metadata import stored_headers
+from objstore.s3.protocol.times import shown_time
+from objstore.s3.sharing import claim_for_upload
+from objstore.wire.container_update import ROW_ETAG
+
+XML = {"content-type": "application/xml"}
+_ROW_ETAG = environ_key(ROW_ETAG)
+_EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
+_UPLOADS_MAX = 1000
+
+
+def create(call: Call) -> Response:
+    check_storage_class(call)
+    kind = ChecksumKind.of_request(call.environ)
+    upload = Upload(call, new_id(SystemClock().now(), os.urandom(8)))
+    headers = policy_values.stored_headers(call)
+    headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
+    parties = _parties(call, headers).parameters
+    headers[environ_key(KIND)] = joined(kind.stored, parties)
+    headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties})
+    response = call.forward("PUT", headers=headers, facts=upload.place(upload.name))
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    claim_for_upload(call, headers)
+    shown = dict(XML)
+    if kind.is_chosen:
+        shown |= {"x-amz-checksum-algorithm": kind.algorithm.upper(), "x-amz-checksum-type": kind.type}
+    content = [("Bucket", call.bucket), ("Key", call.key), ("UploadId", upload.id)]
+    return Response(HTTPStatus.OK, shown, document("InitiateMultipartUploadResult", content))
+
+
+def _parties(call: Call, headers: Mapping[str, str]) -> Parties:
+    """Returns the upload's accounts. headers holds the future object's headers, as environ keys."""
+    grants = stored_grants(headers.get(environ_key(OBJECT_ACL), ""))
+    accounts = (call.signed.key.owner if call.signed is not None else "", grants.owner if grants is not None else "")
+    return Parties(*("" if account == call.owner else account for account in accounts))
+
+
+def abort(call: Call) -> Response:
+    Upload.of(call).end()
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+def list_uploads(call: Call) -> Response:
+    query = call.query
+    limit = limit_of(call, "max-uploads", _UPLOADS_MAX)
+    key_marker, prefix, delimiter = query.get("key-marker", ""), query.get("prefix", ""), query.get("delimiter", "")
+    upload_marker = query.get("upload-id-marker", "") if key_marker else ""
+    is_encoded = is_url_encoded(call)
+    encode = partial(quote, safe="/", errors="surrogateescape") if is_encoded else str
+    # The listing is read even for max-uploads=0, to check that the bucket exists and the client may list it.
+    found = list(islice(_listed(call, prefix, delimiter, key_marker, upload_marker), max(limit, 1) + 1))
+    shown, is_truncated = found[:limit], 0 < limit < len(found)
+    last = shown[-1] if is_truncated else None
+    content: list[tuple[str, Content]] = [
+        ("Bucket", call.bucket),
+        ("KeyMarker", encode(key_marker)),
+        ("UploadIdMarker", upload_marker),
+        *([("NextKeyMarker", encode(last.key)), ("NextUploadIdMarker", last.upload)] if last is not None else []),
+        ("Prefix", encode(prefix)),
+        *([("Delimiter", encode(delimiter))] if delimiter else []),
+        *([("EncodingType", "url")] if is_encoded else []),
+        ("MaxUploads", limit),
+        ("IsTruncated", is_truncated),
+        *[("Upload", _element(call, each, encode(each.key))) for each in shown if each.upload],
+        *[("CommonPrefixes", [("Prefix", encode(each.key))]) for each in shown if not each.upload],
+    ]
+    return Response(HTTPStatus.OK, XML, document("ListMultipartUploadsResult", content))
+
+
+def _element(call: Call, upload: Begun, key: str) -> Content:
+    return [
+        ("Key", key),
+        ("UploadId", upload.upload),
+        *upload.parties.elements(call.owner),
+        ("StorageClass", "STANDARD"),
+        ("Initiated", shown_time(upload.modified)),
+        *kind_elements(upload.kind),
+    ]
+
+
+def _listed(call: Call, prefix: str, delimiter: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
+    """Yields the uploads after the markers, in order. A common prefix is yielded as one entry without an upload id."""
+    common = common_prefix(key_marker, prefix, delimiter)
+    for upload in merge(
+        own_uploads(call, prefix, key_marker, upload_marker), swifts_uploads(call, prefix, key_marker, upload_marker)
+    ):
+        if common and upload.key.startswith(common):
+            continue
+        common = common_prefix(upload.key, prefix, delimiter)
+        yield Begun(common) if common else upload
+
+
+OPERATIONS = {
+    ("POST", "object", "uploads"): create,
+    ("DELETE", "object", "uploadId"): abort,
+    ("GET", "bucket", "uploads"): list_uploads,
+}

@@ -1,0 +1,176 @@
+"""GetObject, HeadObject and PutObject."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from objstore.core.http.ranges import Span
+from objstore.core.object_tags import TAGS_HEADER
+from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import UPLOAD_ID
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.s3.access.initial import new_object_headers
+from objstore.s3.call import VERSION_ID, Call, query_of_version, written_version
+from objstore.s3.conditions import WriteCondition
+from objstore.s3.operations.copying import SOURCE_HEADER, copy
+from objstore.s3.operations.multipart.upload import Upload
+from objstore.s3.protocol import checksums, etags, tags
+from objstore.s3.protocol.checksums import Checksum
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.metadata import shown_headers, stored_headers
+from objstore.s3.protocol.times import conditional_read, modified
+from objstore.s3.sharing import claim_for_upload
+
+_OVERRIDES = {
+    f"response-{name}": name
+    for name in (
+        "cache-control",
+        "content-disposition",
+        "content-encoding",
+        "content-language",
+        "content-type",
+        "expires",
+    )
+}
+_DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE")
+_CLASSES = ("", "STANDARD")
+
+
+def read(call: Call) -> Response:
+    """Handles GetObject and HeadObject."""
+    query = version_query(call)
+    part = call.query.get("partNumber")
+    if part is not None:
+        if not (part.isascii() and part.isdigit() and len(part) < 10) or not 1 <= int(part) <= 10_000:
+            raise S3Error("InvalidArgument", "partNumber must be an integer from 1 to 10000.")
+        if "HTTP_RANGE" in call.environ:
+            raise S3Error("InvalidRequest", "partNumber cannot be combined with a Range header.")
+        query += f"&part-number={part}"
+    preconditions = {key: call.environ[key] for key in _DATE_CONDITIONS if key in call.environ}
+    preconditions |= etags.conditions(call.environ)
+    if "," in call.environ.get("HTTP_RANGE", ""):
+        preconditions["HTTP_RANGE"] = ""  # S3 returns the whole object if a request has several ranges.
+    response = conditional_read(lambda headers: call.forward(call.method, query=query, headers=headers), preconditions)
+    if not response.is_success and response.status != HTTPStatus.NOT_MODIFIED:
+        if part is not None and response.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+            response.discard()
+            raise S3Error("InvalidPartNumber")
+        raise call.failure(response)
+    inner = response.headers
+    headers = shown_headers(inner)
+    headers["last-modified"] = modified(inner).http_date
+    headers["etag"] = f'"{etags.etag_of(inner)}"'
+    if VERSION_ID in inner:
+        headers["x-amz-version-id"] = inner[VERSION_ID]
+    if "x-delete-at" in inner:
+        headers["x-amz-expiration"] = expiration(inner["x-delete-at"])
+    if "x-parts-count" in inner:
+        headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
+    if inner.get(TAGS_HEADER):
+        headers["x-amz-tagging-count"] = str(tags.number(inner))
+    checksum = Checksum.load(inner.get(checksums.STORED, "")) if "HTTP_X_AMZ_CHECKSUM_MODE" in call.environ else None
+    if checksum is not None and response.status == HTTPStatus.OK:
+        headers.update(checksum.headers)
+    elif checksum is not None and part is not None and response.status == HTTPStatus.PARTIAL_CONTENT:
+        headers.update(_checksum_of_part(call, inner, int(part), checksum))
+    status = response.status
+    if part is not None and status == HTTPStatus.OK:
+        status = _only_part(part, response, headers)
+    if call.query:
+        _override(call, headers)
+    return Response(status, headers, response.body)
+
+
+def _checksum_of_part(call: Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
+    """Returns the checksum headers for a part: the object's checksum type, and the part's value if it can be read."""
+    count = etags.part_count(etags.etag_of(inner))
+    part = None
+    if UPLOAD_ID in inner:
+        with suppress(S3Error):  # The body is already open, and the read does not depend on the checksum.
+            part = Upload(call, inner[UPLOAD_ID], is_authorized=True).completed_part(position, count)
+    if part is None or part.checksum is None or str(part.size) != inner.get("content-length"):
+        return {f"{checksums.HEADER}type": whole.type}
+    return replace(part.checksum, type=whole.type).headers
+
+
+def _only_part(number: str, response: SubResponse, headers: dict[str, str]) -> int:
+    """Returns the status for a partNumber request on an object that was not uploaded in parts.
+
+    Such an object is its own part 1. Any other number raises S3Error.
+    """
+    if int(number) != 1:
+        response.close()
+        raise S3Error("InvalidPartNumber")
+    size = int(headers.get("content-length", "0"))
+    headers["x-amz-mp-parts-count"] = "1"
+    if not size:
+        return HTTPStatus.OK
+    headers["content-range"] = Span(0, size).content_range(size)
+    return HTTPStatus.PARTIAL_CONTENT
+
+
+def check_storage_class(call: Call) -> None:
+    """Raises S3Error for a storage class other than STANDARD."""
+    if call.environ.get("HTTP_X_AMZ_STORAGE_CLASS", "") not in _CLASSES:
+        raise S3Error("InvalidStorageClass")
+
+
+def put(call: Call) -> Response:
+    check_storage_class(call)
+    if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
+        raise S3Error("MissingContentLength")
+    if SOURCE_HEADER in call.environ:
+        return copy(call)
+    condition = WriteCondition.of(call)
+    if condition is not None:
+        condition.check()
+    headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
+    md5 = checksums.md5_of_header(call.environ)
+    if md5 is not None:
+        headers["HTTP_ETAG"] = md5
+    stated = checksums.stated(call.environ)
+    if stated is not None:
+        headers[checksums.STORED_KEY] = stated.stored
+    response = call.forward("PUT", headers=headers, has_body=True, condition=condition)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    claim_for_upload(call, headers)
+    shown = {"etag": f'"{call.stored_etag(response, md5)}"', **written_version(response.headers)}
+    if call.payload is not None and call.payload.checksum is not None:
+        shown.update(call.payload.checksum.headers)
+    return Response(HTTPStatus.OK, shown)
+
+
+def version_query(call: Call) -> str:
+    """Returns the Swift API query for the version that the client names. Raises S3Error."""
+    return query_of_version(call.query.get("versionId"))
+
+
+def expiration(delete_at: str) -> str:
+    """Returns x-amz-expiration for an object with this X-Delete-At, which is in seconds since 1970."""
+    moment = Timestamp(int(delete_at) * 100_000).http_date if delete_at.isdigit() else ""
+    return f'expiry-date="{moment}", rule-id="X-Delete-At"'
+
+
+def _override(call: Call, headers: dict[str, str]) -> None:
+    for name, header in _OVERRIDES.items():
+        value = call.query.get(name)
+        if value is None:
+            continue
+        if call.signed is None:
+            raise S3Error("InvalidRequest", "The response-* parameters require a signed request.")
+        if any(ord(character) < 32 for character in value):
+            raise S3Error("InvalidArgument", f"{name} must not contain control characters.")
+        headers[header] = value.encode("utf-8", "surrogateescape").decode("latin-1")
+
+
+OPERATIONS = {
+    ("GET", "object", ""): read,
+    ("HEAD", "object", ""): read,
+    ("PUT", "object", ""): put,
+}

@@ -1,0 +1,175 @@
+"""GetBucketVersioning, PutBucketVersioning and ListObjectVersions.
+
+The versioning filter merges the container's listing and that of its versions into one page, wherever in the bucket the
+page begins (middleware/objects/versioning/containers.py).
+"""
+
+from __future__ import annotations
+
+from objstore.core.errors import BodyTooLarge
+from objstore.core.names import quoted
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.listing_rows import Row, rows_of
+from objstore.http.wsgi.response import Response
+from objstore.s3.call import Call
+from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
+from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
+from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.etags import etag_of_row
+from objstore.s3.protocol.times import shown_time
+
+_ENABLED = "X-Versions-Enabled"
+_STATES = {"Enabled": "true", "Suspended": "false"}
+_NULL = "null"
+_DELETED_TYPE = "application/x-deleted;"
+
+
+def versioning(call: Call) -> Response:
+    # Clients read the state right after changing it, so the newest replica is used.
+    response = call.ask("HEAD", headers={"X-Newest": "true"})
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    enabled = response.headers.get(_ENABLED.lower(), "").lower()
+    content: list[tuple[str, Content]] = [("Status", state) for state, value in _STATES.items() if value == enabled]
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("VersioningConfiguration", content))
+
+
+def switch(call: Call) -> Response:
+    configuration = parsed(call.body(), "VersioningConfiguration")
+    if text_in(configuration, "MfaDelete") not in (None, "", "Disabled"):
+        raise unserved("MfaDelete")
+    state = text_in(configuration, "Status")
+    if state is None:
+        raise S3Error("IllegalVersioningConfigurationException")
+    if state not in _STATES:
+        raise S3Error("MalformedXML", f"Status must be Enabled or Suspended, not {state[:64]!r}.")
+    response = call.ask("POST", headers={_ENABLED: _STATES[state]})
+    if response.status == HTTPStatus.PRECONDITION_FAILED:
+        response.discard()
+        raise unserved("versioning")
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return Response(HTTPStatus.OK)
+
+
+def list_versions(call: Call) -> Response:
+    query = call.query
+    key_marker, id_marker = query.get("key-marker", ""), query.get("version-id-marker")
+    if id_marker is not None and not key_marker:
+        raise S3Error("InvalidArgument", "version-id-marker requires key-marker.")
+    if id_marker == "":
+        raise S3Error("InvalidArgument", "version-id-marker must not be empty.")
+    prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
+    limit = limit_of(call, "max-keys", call.settings.max_bucket_listing)
+    is_encoded = is_url_encoded(call)
+    marker, position = common_prefix(key_marker, prefix, delimiter), ""
+    if not marker:
+        marker, position = key_marker, _position(call, key_marker) if id_marker == _NULL else id_marker or ""
+    rows = _rows(call, max(limit, 1) + 1, prefix, marker=marker, version_marker=position, delimiter=delimiter)
+    page = rows[:limit]
+    is_truncated = 0 < limit < len(rows)
+
+    encode = quoted if is_encoded else str
+    head: list[tuple[str, Content]] = [
+        ("Name", call.bucket),
+        ("Prefix", encode(prefix)),
+        ("KeyMarker", encode(key_marker)),
+        ("VersionIdMarker", id_marker or ""),
+    ]
+    if is_truncated:
+        last = page[-1]
+        head.append(("NextKeyMarker", encode(last["name"] if "name" in last else last["subdir"])))
+        if "name" in last:
+            head.append(("NextVersionIdMarker", _position_of(last)))
+    head += [
+        ("MaxKeys", limit),
+        *([("Delimiter", encode(delimiter))] if delimiter else []),
+        *([("EncodingType", "url")] if is_encoded else []),
+        ("IsTruncated", is_truncated),
+    ]
+    text = "".join([element(name, value) for name, value in head]) + _shown(page, call.owner, is_encoded=is_encoded)
+    body = f'{HEAD}<ListVersionsResult xmlns="{NAMESPACE}">{text}</ListVersionsResult>'.encode()
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
+
+
+def _rows(call: Call, limit: int, prefix: str, **others: str) -> list[Row]:
+    """Returns the rows of one page of the versions listing. Raises S3Error."""
+    parameters = {"limit": str(limit), "prefix": prefix, **others}
+    query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
+    response = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.TAKES_ROWS: True})
+    if response.status == HTTPStatus.BAD_REQUEST:
+        response.discard()
+        raise S3Error("InvalidArgument", "The version id is not valid.")
+    if not response.is_success:
+        raise call.failure(response)
+    try:
+        return rows_of(response)
+    except (ValueError, BodyTooLarge):
+        raise S3Error("InternalError") from None
+
+
+def _position_of(row: Row) -> str:
+    """Returns the marker that continues the listing after a version. The id `null` does not give its position."""
+    return str(row.get("position", row["version_id"]))
+
+
+def written_at(call: Call, key: str, version_id: str) -> Timestamp:
+    """Returns when a version or delete marker was written, or ZERO if the null version is gone. Raises S3Error."""
+    position = _position(call, key) if version_id == _NULL else version_id
+    return ZERO if position == _NULL else Timestamp.parse(position)
+
+
+def _written(row: Row) -> str:
+    """Returns when a version was written. The row's own time changes with its tags or its ACL."""
+    position = _position_of(row)
+    return str(row["last_modified"]) if position == _NULL else Timestamp.parse(position).isoformat
+
+
+def _position(call: Call, key: str) -> str:
+    """Returns the position of a key's null version in the listing, or `null` if it has none."""
+    position = ""
+    while True:
+        limit = call.settings.max_bucket_listing
+        rows = _rows(call, limit, key, marker=key if position else "", version_marker=position)
+        own = [row for row in rows if row.get("name") == key]
+        for row in own:
+            if row["version_id"] == _NULL:
+                return _position_of(row)
+        if len(own) < limit:
+            return _NULL
+        position = _position_of(own[-1])
+
+
+def _shown(rows: list[Row], owner: str, *, is_encoded: bool) -> str:
+    """Renders the versions, delete markers and common prefixes of a page."""
+    encode = quoted if is_encoded else escaped
+    shown_owner = element("Owner", [("ID", owner), ("DisplayName", owner)])
+    versions, prefixes = [], []
+    for row in rows:
+        if "subdir" in row:
+            prefixes.append(f"<CommonPrefixes><Prefix>{encode(row['subdir'])}</Prefix></CommonPrefixes>")
+            continue
+        common = (
+            f"<Key>{encode(row['name'])}</Key><VersionId>{row['version_id']}</VersionId>"
+            f"<IsLatest>{'true' if row['is_latest'] else 'false'}</IsLatest>"
+            f"<LastModified>{shown_time(_written(row))}</LastModified>{shown_owner}"
+        )
+        if row["content_type"].startswith(_DELETED_TYPE):
+            versions.append(f"<DeleteMarker>{common}</DeleteMarker>")
+        else:
+            versions.append(
+                f"<Version>{common}<ETag>&quot;{etag_of_row(row)}&quot;</ETag><Size>{row['bytes']}</Size>"
+                "<StorageClass>STANDARD</StorageClass></Version>"
+            )
+    return "".join(versions + prefixes)
+
+
+OPERATIONS = {
+    ("GET", "bucket", "versioning"): versioning,
+    ("PUT", "bucket", "versioning"): switch,
+    ("GET", "bucket", "versions"): list_versions,
+}

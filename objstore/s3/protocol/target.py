@@ -1,0 +1,99 @@
+"""Finds the bucket and key in a request's path or host, and validates bucket names. The module is pure.
+
+Both APIs share one port. An unsigned request could not reach a bucket whose name is the first segment of a Swift API
+path or of another endpoint of the cluster, so CreateBucket refuses such names.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import NamedTuple
+
+from objstore.core.errors import InvalidName
+from objstore.core.names import text_of
+from objstore.s3.protocol.errors import S3Error
+
+KEY_BYTES_MAX = 1024
+TAKEN = frozenset(
+    {"auth", "console", "crossdomain.xml", "endpoints", "healthcheck", "info", "metrics", "recon", "robots.txt"}
+)
+"""The first segments of other paths on this port. API versions such as v1 and v1.0 are reserved as well."""
+SUBRESOURCES = frozenset(
+    {
+        "abac", "accelerate", "acl", "analytics", "annotation", "annotations", "append", "attributes", "cors",
+        "default-storage-class", "delete", "encryption", "intelligent-tiering", "inventory", "legal-hold", "lifecycle",
+        "location", "logging", "metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable",
+        "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock", "ownershipControls", "part",
+        "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication", "requestPayment", "restore",
+        "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions",
+        "website",
+    }
+)  # fmt: skip
+"""The parameters that select a subresource instead of the object or bucket. Tests compare them with AWS's model."""
+_VERSION = re.compile(r"v[0-9]+(\.[0-9]+)?")
+_LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?")
+_ADDRESS = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+")
+_PREFIXES = ("xn--", "sthree-", "amzn-s3-demo-")
+_SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
+
+
+class Target(NamedTuple):
+    """A bucket and a key, as text. Without a key the target is the bucket, and without a bucket it is the service."""
+
+    bucket: str | None = None
+    key: str | None = None
+
+
+def target_of(path: str, bucket_of_host: str | None) -> Target:
+    """Returns the target of a request. The path is a percent-decoded WSGI string. Raises S3Error."""
+    try:
+        text = text_of(path).removeprefix("/")
+    except InvalidName:
+        raise S3Error("InvalidURI", "The path is not valid UTF-8.") from None
+    if bucket_of_host is None:
+        bucket, _, key = text.partition("/")
+    else:
+        bucket, key = bucket_of_host, text
+    if len(key.encode("utf-8", "surrogateescape")) > KEY_BYTES_MAX:
+        raise S3Error("KeyTooLongError")
+    if "\0" in text:
+        raise S3Error("InvalidURI", "Bucket names and keys must not contain a NUL character.")
+    return Target(bucket or None, key or None)
+
+
+def bucket_of_host(host: str, domains: Collection[str]) -> str | None:
+    """Returns the bucket in a Host header, which may have a port: photos for photos.s3.example under s3.example."""
+    name = host.partition(":")[0].lower()
+    for domain in domains:
+        if name.endswith(domain) and len(name) > len(domain) and name[-len(domain) - 1] == ".":
+            return name[: -len(domain) - 1]
+    return None
+
+
+def is_taken(name: str) -> bool:
+    """Returns whether paths that begin with this name are reserved for something other than S3."""
+    return name in TAKEN or _VERSION.fullmatch(name) is not None
+
+
+def is_bucket_name(name: str) -> bool:
+    """Applies the rules of docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html."""
+    return (
+        3 <= len(name) <= 63
+        and all(_LABEL.fullmatch(label) for label in name.split("."))
+        and _ADDRESS.fullmatch(name) is None
+        and not name.startswith(_PREFIXES)
+        and not name.endswith(_SUFFIXES)
+    )
+
+
+def check_new_bucket(name: str) -> None:
+    """Raises S3Error if the name is reserved or is not a valid bucket name."""
+    if is_taken(name):
+        raise S3Error("InvalidBucketName", f"The bucket name {name!r} is reserved. Choose a different name.")
+    if not is_bucket_name(name):
+        why = (
+            "Use 3 to 63 lower-case letters, digits, hyphens and dots. "
+            "Each label between dots must begin and end with a letter or digit."
+        )
+        raise S3Error("InvalidBucketName", f"{name!r} is not a valid bucket name. {why}")

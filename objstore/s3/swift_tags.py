@@ -1,0 +1,101 @@
+"""Tags through the Swift API, for clients that have a token instead of a signature and for containers of any name.
+
+    GET  /v1/ACCOUNT/CONTAINER?tags-of=OBJECT     returns a set such as {"project": "moon"}
+    POST /v1/ACCOUNT/CONTAINER?tags-of=OBJECT     replaces the tags by the set in the body
+
+An empty `?tags-of=` selects the container itself, and `version-id` selects a version of the object. A server without
+this feature treats the GET as a listing and the POST as one that changes nothing, so no object is at risk.
+
+The requests run S3's operations (s3/operations/tagging.py) and are authorized as S3's actions. Their responses have the
+Swift API's format.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+
+from objstore.authz.operation import tag_values
+from objstore.core.errors import BadRequest
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import JSON, Response, page, plain
+from objstore.s3.actions import amend
+from objstore.s3.call import Call, query_of_version
+from objstore.s3.operations import tagging
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.tags import BUCKET_TAGS_MAX, OBJECT_TAGS_MAX, Tags, checked
+from objstore.s3.protocol.target import Target
+from objstore.s3.settings import S3Settings
+
+PARAMETER = "tags-of"
+_BODY_BYTES_MAX = 256 << 10
+"""The largest set of tags fits even if every character is written as a pair of JSON escapes."""
+_METHODS = {"GET": "GET", "POST": "PUT"}
+"""The S3 method for each method of the Swift API."""
+
+
+class StorageTags:
+    def __init__(self, app: WSGIApp, settings: S3Settings) -> None:
+        self._app = app
+        self._settings = settings
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if PARAMETER not in environ.get("QUERY_STRING", "") or (call := self._call(environ)) is None:
+            return self._app(environ, start_response)
+        return _respond(call)(environ, start_response)
+
+    def _call(self, environ: Environ) -> Call | None:
+        """Returns the equivalent S3 call, or None if the request is not about tags."""
+        query, path = Request(environ).query, client_path_of(environ)
+        method = _METHODS.get(environ["REQUEST_METHOD"])
+        if method is None or PARAMETER not in query or path is None or path.container is None or path.obj is not None:
+            return None
+        environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
+        s3_query = {"tagging": ""} | ({"versionId": query["version-id"]} if "version-id" in query else {})
+        target = Target(path.container, query[PARAMETER] or None)
+        s3_environ = {**environ, "REQUEST_METHOD": method}
+        return Call(self._app, s3_environ, target, s3_query, None, None, self._settings, account=path.account)
+
+
+def _respond(call: Call) -> Response:
+    try:
+        new_tags: Tags = {}
+        if call.method != "GET":
+            new_tags = _tags_in_body(call, OBJECT_TAGS_MAX if call.target.key else BUCKET_TAGS_MAX)
+            amend(call.environ, tag_values(new_tags.items()))
+        # An anonymous or unauthorized client gets the Swift API's own refusal.
+        response = call.ask("HEAD", key=call.target.key, query=query_of_version(call.query.get("versionId")))
+        response.discard()
+        if not response.is_success:
+            kept = {name: response.headers[name] for name in ("www-authenticate",) if name in response.headers}
+            return page(response.status, headers=kept)
+        if call.method == "GET":
+            return _shown(tagging.object_tags(call)[0] if call.target.key else tagging.bucket_tags(call) or {})
+        if call.target.key:
+            tagging.replace_object_tags(call, new_tags)
+        else:
+            tagging.replace_bucket_tags(call, new_tags)
+        return _shown(new_tags)
+    except S3Error as error:
+        return plain(error.status, error.message)
+    except BadRequest as error:
+        return plain(status_of(error) or HTTPStatus.BAD_REQUEST, error.reason)
+
+
+def _tags_in_body(call: Call, most: int) -> Tags:
+    """Parses and validates the tags in the request's body. Raises BadRequest or S3Error."""
+    try:
+        pairs = json.loads(call.body(_BODY_BYTES_MAX), object_pairs_hook=tuple)
+    except (ValueError, RecursionError):
+        pairs = None
+    if not isinstance(pairs, tuple) or not all(isinstance(value, str) for _, value in pairs):
+        raise BadRequest('Tags must be a JSON object with string values, such as {"project": "moon"}')
+    return checked(pairs, most)
+
+
+def _shown(tags: Tags) -> Response:
+    return Response(HTTPStatus.OK, {"content-type": JSON}, json.dumps(tags).encode())

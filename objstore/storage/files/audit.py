@@ -1,0 +1,112 @@
+"""Opens the object in a hash directory without knowing its name, as the auditor has to.
+
+A reader derives the directory from the name. The auditor starts from the directory, and the stored name is one of the
+things that it verifies. object/passes/audit/daemon.py calls these functions in native threads of the drive.
+"""
+
+from __future__ import annotations
+
+import os
+
+from objstore.core.hashing import HashSecrets
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.files.cleanup import CleaningRules
+from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.files.metadata import BadMetadata, OverflowMissing
+from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, OtherName, open_object, read_metadata
+from objstore.storage.files.resolve import File, is_rsync_temporary, resolve
+from objstore.storage.integrity import metadata_verdict
+
+
+class Damaged(Exception):
+    """The stored object differs from what was written.
+
+    data: The .data file that was live when the corruption was found.
+    reason: The text for the log.
+    """
+
+    def __init__(self, data: File, reason: str) -> None:
+        super().__init__(reason)
+        self.data = data
+        self.reason = reason
+
+
+def data_size(directory: str) -> int | None:
+    """Returns the size of the live .data file, or None if there is none. Raises OSError."""
+    data = _data(directory)
+    if data is None:
+        return None
+    try:
+        return os.lstat(f"{directory}/{data.name}").st_size
+    except FileNotFoundError:
+        return None
+
+
+def examine(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress) -> StoredObject | Absent:
+    """Opens the object in a hash directory, and verifies everything except its body. `address.name` is ignored.
+
+    Raises AuditFailure if the object is corrupt, and OSError if the drive cannot be read.
+    """
+    for attempt in range(MAX_LISTINGS):
+        data = _data(directory)
+        if data is None:
+            return Absent()
+        try:
+            return _opened(fs, secrets, directory, address, data)
+        except (FileNotFoundError, OverflowMissing) as error:
+            # The object was replaced after the listing. On the last attempt, an overflow file is really missing.
+            if attempt == MAX_LISTINGS - 1 and isinstance(error, OverflowMissing):
+                raise Damaged(data, error.reason) from None
+        except BadMetadata as error:
+            raise Damaged(data, error.reason) from None
+    # The object is replaced faster than it can be opened, so it is in active use and needs no audit now.
+    return Absent()
+
+
+def remove_rsync_temporaries(fs: Fs, directory: str, rules: CleaningRules, age_s: float) -> int:
+    """Removes the leftovers of interrupted rsyncs that are older than age_s, and returns their number."""
+    removed = 0
+    for name in resolve(os.listdir(directory)).unexpected:
+        path = f"{directory}/{name}"
+        if is_rsync_temporary(name) and _age_s(path, rules) > age_s:
+            removed += fs.unlink(path)
+    return removed
+
+
+def _opened(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, data: File) -> StoredObject | Absent:
+    found = read_metadata(fs, directory, data.name)
+    reason = metadata_verdict(
+        found.headers,
+        os.stat(f"{directory}/{data.name}").st_size,
+        hash_of_name=_hash_of(secrets, found.name),
+        directory_hash=address.hash_hex,
+    )
+    if reason is not None:
+        raise Damaged(data, reason)
+    try:
+        return open_object(fs, directory, address._replace(name=found.name))
+    except DamagedObject as error:
+        raise Damaged(data, error.reason) from None
+    except OtherName:
+        # An object with the same hash has just replaced it. That is not corruption, and the next pass audits it.
+        return Absent()
+
+
+def _data(directory: str) -> File | None:
+    try:
+        return resolve(os.listdir(directory)).data
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
+def _hash_of(secrets: HashSecrets, name: str) -> str:
+    parts = name.split("/", 3)
+    return secrets.hash_path(*parts[1:]) if len(parts) == 4 and not parts[0] else ""
+
+
+def _age_s(path: str, rules: CleaningRules) -> float:
+    try:
+        return rules.now.seconds - os.lstat(path).st_mtime
+    except FileNotFoundError:
+        return 0.0

@@ -1,0 +1,320 @@
+"""The engine that stores objects as files, with the layout and metadata of doc/formats/objects.md."""
+
+from __future__ import annotations
+
+import os
+import stat
+import uuid
+from collections.abc import Callable, Collection, Mapping
+from functools import cached_property
+
+from objstore.core.errors import Corrupt, NameCollision, Promised
+from objstore.core.hashing import HashSecrets
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve, Room
+from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.engine import (
+    CONTENT_TYPE_TIMESTAMP,
+    TIMESTAMP,
+    Absent,
+    ChangeMark,
+    StoredObject,
+    Writer,
+    data_headers,
+)
+from objstore.storage.files.cleanup import CleaningRules
+from objstore.storage.files.hashes import PartitionHashes
+from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.metadata import Metadata
+from objstore.storage.files.outbox.intent_markers import boot_id, make_mark
+from objstore.storage.files.outbox.pending import DeferredUpdate, keep
+from objstore.storage.files.promises import Admission, Machine, Promise, live_in, refuse_newer, unkept
+from objstore.storage.files.quarantine import set_aside
+from objstore.storage.files.reader import DamagedObject, OtherName, open_object
+from objstore.storage.files.resolve import LiveSet, data_name, meta_name, tombstone_name
+from objstore.storage.files.scrub import Overlooked, overlooked
+from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, DiskWriter, NamedLater, WriteSettings
+from objstore.wire.consistency.promise import Order, Unkept
+
+RECLAIM_AGE_S = 604_800.0
+
+
+class DiskEngine:
+    """The Engine for the drives of one node.
+
+    reserve: The free space that uploads may not use.
+    reclaim_age_s: How long tombstones are kept.
+    """
+
+    def __init__(
+        self,
+        devices: Devices,
+        secrets: HashSecrets,
+        clock: Clock,
+        *,
+        fs: Fs | None = None,
+        reserve: Reserve = NO_RESERVE,
+        reclaim_age_s: float = RECLAIM_AGE_S,
+        settings: WriteSettings | None = None,
+    ) -> None:
+        self._devices = devices
+        self._secrets = secrets
+        self._clock = clock
+        self._fs = fs or Fs()
+        self._free_space = Room(reserve)
+        self._reclaim_age_s = reclaim_age_s
+        self._settings = settings or WriteSettings()
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        directory = self._layout(address.device).object(address)
+        try:
+            with disk_errors(address.device):
+                return open_object(self._fs, directory, address)
+        except DamagedObject as error:
+            self._quarantine_if(address, lambda: self._is_damaged(address))
+            raise Corrupt(directory, error.reason) from None
+        except OtherName as error:
+            if self._hash_of(error.name) == address.hash_hex:
+                raise NameCollision(address.name) from None
+            self._quarantine_if(address, lambda: self._is_damaged(address))
+            raise Corrupt(directory, f"holds {error.name!r}, which belongs elsewhere") from None
+
+    def live(self, address: ObjectAddress) -> LiveSet:
+        with disk_errors(address.device):
+            return live_in(self._layout(address.device).object(address))
+
+    def check_room(self, device: str, incoming_bytes: int) -> None:
+        self._free_space.check(self._layout(device).path, incoming_bytes)
+
+    def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
+        layout = self._layout(address.device)
+        self._free_space.take(layout.path, size_bytes or 0)
+        file = NamedLater(self._fs, layout, address)
+        with disk_errors(address.device):
+            try:
+                file.open()
+                if size_bytes is not None and size_bytes >= PREALLOCATE_FROM_BYTES and self._settings.preallocate:
+                    self._fs.preallocate(file.fd, size_bytes)
+            except BaseException:
+                file.close()
+                raise
+        writer = DiskWriter(file, self._settings, self._rules, self._boot_time)
+        if size_bytes is None or size_bytes > self._settings.past_cache_from_bytes:
+            writer.go_past_cache()
+        return writer
+
+    def store(
+        self,
+        address: ObjectAddress,
+        body: bytes | bytearray | memoryview,
+        crc: int,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        *,
+        next_part_power: int | None = None,
+        order: Order = Order.BY_DATE,
+    ) -> None:
+        layout = self._layout(address.device)
+        self._free_space.take(layout.path, len(body))
+        stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
+        admission = Admission(timestamp, order, self._boot_time)
+        self._write(layout, address, body, data_name(timestamp), stored, next_part_power, admission)
+
+    def post(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        content_type_timestamp: Timestamp | None,
+        *,
+        next_part_power: int | None = None,
+        order: Order = Order.BY_DATE,
+    ) -> None:
+        stored = {TIMESTAMP: timestamp.internal, **headers}
+        if content_type_timestamp is not None:
+            stored[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
+        name = meta_name(timestamp, content_type_timestamp)
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._boot_time, is_post=True)
+        self._write(layout, address, b"", name, Metadata(address.name, stored), next_part_power, admission)
+
+    def delete(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        *,
+        next_part_power: int | None = None,
+        order: Order = Order.BY_DATE,
+    ) -> None:
+        stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
+        layout, admission = self._layout(address.device), Admission(timestamp, order, self._boot_time)
+        self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
+
+    def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
+        layout = self._layout(address.device)
+        partition = layout.partition(address.policy_index, address.partition)
+        with disk_errors(address.device):
+            for directory in (partition, layout.temporary(address.policy_index)):
+                # Create them durably: the write will find them, and it syncs only the directories that it creates.
+                self._fs.make_directories(directory)
+            with PartitionHashes(self._fs, partition).locked():
+                live = live_in(layout.object(address))
+                refuse_newer(address.name, live, timestamp, data, touched)
+                now = self._boot_time()
+                path = layout.promise(address)
+                found = Promise.read(self._fs, path)
+                if found is not None and found.holds_off(now):
+                    # This also applies to an equal timestamp, which two proxies may both have chosen.
+                    raise Promised(address.name, found.timestamp)
+                earlier = layout.earlier_promise(address)
+                if found is not None and found.is_later_than(Promise.read(self._fs, earlier)):
+                    found.write(self._fs, earlier)
+                Promise(timestamp, now.now_s, now.boot, live.names).write(self._fs, path)
+
+    def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
+        layout = self._layout(address.device)
+        partition = layout.partition(address.policy_index, address.partition)
+        with disk_errors(address.device):
+            self._fs.make_directories(partition)
+            with PartitionHashes(self._fs, partition).locked():
+                for path in (layout.promise(address), layout.earlier_promise(address)):
+                    found = Promise.read(self._fs, path)
+                    if found is not None and found.timestamp == timestamp:
+                        self._fs.unlink(path)
+
+    def unkept(self, address: ObjectAddress) -> list[Unkept]:
+        layout = self._layout(address.device)
+        with disk_errors(address.device):
+            # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
+            last = Promise.read(self._fs, layout.promise(address))
+            return unkept(last, Promise.read(self._fs, layout.earlier_promise(address)), self._boot_time())
+
+    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
+        if seen is None:
+            return self._quarantine_if(address, lambda: True)
+        return self._quarantine_if(address, lambda: self._data_timestamp(address) == seen)
+
+    def _quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
+        """Quarantines an object if still() confirms, under the partition's lock, that it is the corrupt version.
+
+        Files are linked only under that lock, so a write that arrived after the corruption was detected is not
+        quarantined.
+        """
+        layout = self._layout(address.device)
+        directory = layout.object(address)
+        if not os.path.lexists(directory):
+            return None
+        partition = layout.partition(address.policy_index, address.partition)
+        with disk_errors(address.device), PartitionHashes(self._fs, partition).changing(address.suffix):
+            return self._move_to_quarantine(layout, address.policy_index, directory) if still() else None
+
+    def hashes(
+        self,
+        device: str,
+        policy_index: int,
+        partition: str,
+        recalculate: Collection[str] = (),
+        *,
+        relist: bool = False,
+    ) -> dict[str, str]:
+        layout = self._layout(device)
+        directory = layout.partition(policy_index, partition)
+        if not _is_partition(partition) or not _is_directory(device, directory):
+            return {}
+        with disk_errors(device):
+            return PartitionHashes(self._fs, directory).current(
+                self._rules(),
+                lambda path: self._move_to_quarantine(layout, policy_index, path),
+                recalculate=recalculate,
+                list_all=relist,
+            )
+
+    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> Overlooked:
+        with disk_errors(device):
+            directory = self._layout(device).partition(policy_index, partition)
+            return overlooked(self._fs, directory, self._rules(), is_quick=is_quick)
+
+    def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
+        directory = self._layout(device).partition(policy_index, partition)
+        if suffixes and _is_partition(partition) and _is_directory(device, directory):
+            with disk_errors(device):
+                PartitionHashes(self._fs, directory).invalidate(suffixes)
+
+    def defer(
+        self, device: str, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
+    ) -> None:
+        with disk_errors(device):
+            keep(self._fs, self._layout(device), policy_index, hash_hex, timestamp, update)
+
+    def mark(self, device: str, since_ns: int) -> ChangeMark:
+        with disk_errors(device):
+            return make_mark(self._fs, self._layout(device), since_ns, self._boot)
+
+    def _write(
+        self,
+        layout: DeviceLayout,
+        address: ObjectAddress,
+        body: bytes | bytearray | memoryview,
+        name: str,
+        stored: Metadata,
+        next_part_power: int | None,
+        admission: Admission,
+    ) -> None:
+        """Durably writes one complete file of a hash directory."""
+        file = NamedLater(self._fs, layout, address)
+        with disk_errors(address.device):
+            try:
+                # A POST or DELETE usually targets an existing object.
+                file.open(expects_directory=not body)
+                if body:
+                    self._fs.write(file.fd, body)
+                file.publish(name, stored, next_part_power, self._rules(), admission, is_small=True)
+            finally:
+                file.close()
+
+    def _data_timestamp(self, address: ObjectAddress) -> Timestamp | None:
+        live = self.live(address)
+        return live.data.timestamp if live.data else None
+
+    def _is_damaged(self, address: ObjectAddress) -> bool:
+        try:
+            found = open_object(self._fs, self._layout(address.device).object(address), address)
+        except (DamagedObject, OtherName):
+            return True
+        if not isinstance(found, Absent):
+            found.close()
+        return False
+
+    def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
+        return set_aside(self._fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
+
+    def _layout(self, device: str) -> DeviceLayout:
+        return DeviceLayout(self._devices.path(device))
+
+    def _rules(self) -> CleaningRules:
+        return CleaningRules(self._clock.now(), self._reclaim_age_s)
+
+    @cached_property
+    def _boot(self) -> str:
+        return boot_id()
+
+    def _boot_time(self) -> Machine:
+        return Machine(self._boot, self._clock.monotonic())
+
+    def _hash_of(self, name: str) -> str:
+        parts = name.split("/", 3)[1:]
+        return self._secrets.hash_path(*parts) if len(parts) == 3 else ""
+
+
+def _is_directory(device: str, path: str) -> bool:
+    """Unlike os.path.isdir, this does not report a partition as missing when the drive fails to read it."""
+    with disk_errors(device):
+        try:
+            return stat.S_ISDIR(os.stat(path).st_mode)
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+
+
+def _is_partition(text: str) -> bool:
+    return text.isascii() and text.isdigit()

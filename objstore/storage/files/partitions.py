@@ -1,0 +1,83 @@
+"""The paths of a node's partitions, and their replication locks.
+
+See doc/formats/names.md and doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from objstore.core.errors import LockTimeout
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.hashes import LOCK, partition_stamp
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.removal import REPLICATION_LOCK
+
+_DIGITS_MAX = 10
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionPlaces:
+    """The partition directories on a node's drives."""
+
+    devices: Devices
+    fs: Fs
+
+    def root(self, device: str, policy_index: int) -> str:
+        """Returns the directory of a policy's partitions, which need not exist. Raises DeviceUnavailable."""
+        return DeviceLayout(self.devices.path(device)).data(policy_index)
+
+    def path(self, device: str, policy_index: int, partition: str) -> str:
+        """Returns the directory of a partition, which need not exist. Raises DeviceUnavailable."""
+        return DeviceLayout(self.devices.path(device)).partition(policy_index, partition)
+
+    def on_device(self, device: str, policy_index: int) -> list[str]:
+        """Returns the partitions that have a directory on a drive, in any order. Raises DeviceUnavailable."""
+        try:
+            with os.scandir(self.root(device, policy_index)) as entries:
+                return [entry.name for entry in entries if is_partition(entry.name) and entry.is_dir()]
+        except (FileNotFoundError, NotADirectoryError):
+            return []
+
+    def stamps(self, device: str, policy_index: int, partitions: Iterable[int], now_s: float) -> list[bytes]:
+        """Returns the change token of each partition, whether or not it exists. Raises DeviceUnavailable.
+
+        now_s is the wall-clock time.
+        """
+        data = self.root(device, policy_index)
+        return [partition_stamp(f"{data}/{partition}", now_s) for partition in partitions]
+
+    @contextmanager
+    def replicating(self, device: str, policy_index: int, partition: str, timeout_s: float) -> Iterator[str]:
+        """Holds a partition's replication lock, and yields the partition's path.
+
+        The lock has one owner at a time on this node. The replicator holds it while it asks the primaries to confirm a
+        handoff, so a replica can never confirm itself. Raises DeviceUnavailable or LockTimeout.
+        """
+        path = self.path(device, policy_index, partition)
+        self.fs.make_directories(path)
+        with self.fs.lock(f"{path}/{REPLICATION_LOCK}", timeout_s):
+            yield path
+
+    @contextmanager
+    def receiving(self, device: str, slots: int, timeout_s: float) -> Iterator[None]:
+        """Holds one of a drive's slots for incoming replication. Raises DeviceUnavailable or LockTimeout."""
+        root = self.devices.path(device)
+        for slot in range(1, slots):
+            try:
+                with self.fs.lock(f"{root}/{LOCK}-{slot}", 0.0):
+                    yield
+                    return
+            except LockTimeout:
+                continue
+        with self.fs.lock(f"{root}/{LOCK}", timeout_s):
+            yield
+
+
+def is_partition(text: str) -> bool:
+    """Returns whether a name is a partition number in canonical decimal form."""
+    return text.isascii() and text.isdigit() and len(text) <= _DIGITS_MAX and str(int(text)) == text

@@ -1,0 +1,161 @@
+"""Promises, which isolate a conditional write from all other writes (proxy/consistency/conditional_write.py).
+
+    <device>/tmp[-N]/promise-<hash>     timestamp, monotonic seconds, boot id and live names, separated by spaces
+    …/promise-<hash>-earlier            the newest unresolved promise that a later promise has replaced
+
+A proxy that wants to write only if an object is unchanged first obtains a promise from each of its servers, as in
+Paxos. A server that has promised accepts no write with an earlier timestamp. It accepts the promised write only while
+the object has the same live files. Both checks run under the partition's lock, under which files are linked. A promise
+is durable before it is acknowledged, so it survives a restart.
+
+A promise ends when its write arrives or when it expires. It expires first for the promised write and somewhat later for
+all other writes, because the servers of an object do not promise at the same instant.
+
+A promise whose write never arrived shows that another server may have that write
+(proxy/consistency/in_doubt_writes.py). It stays until it is released, or until it is removed as an old temporary file
+(temporaries.py).
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import NamedTuple
+
+from objstore.core.errors import Conflict, LostPromise, Promised
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.resolve import NOTHING, LiveSet, resolve
+from objstore.wire.consistency.promise import Order, Unkept
+
+KEPT_S = 5.0
+"""The time after a promise within which its write must be linked."""
+HELD_S = 8.0
+"""The time for which a promise blocks other writes. The difference allows for servers that promise at different
+times."""
+
+
+class Machine(NamedTuple):
+    """A reading of the node's monotonic clock.
+
+    boot: The boot id, which distinguishes one boot of the node from another.
+    now_s: The seconds since that boot.
+    """
+
+    boot: str
+    now_s: float
+
+
+class Promise(NamedTuple):
+    """A promise to one write. `names` lists the object's live files at the time of the promise."""
+
+    timestamp: Timestamp
+    given_s: float
+    boot: str
+    names: tuple[str, ...]
+
+    @classmethod
+    def read(cls, fs: Fs, path: str) -> Promise | None:
+        content = fs.content(path)
+        if content is None:
+            return None
+        try:
+            timestamp, given_s, boot, *names = content.decode("ascii").split(" ")
+            return cls(Timestamp.parse(timestamp), float(given_s), boot, tuple(names))
+        except ValueError:
+            return None  # The file is foreign or incomplete, so this promise was never acknowledged.
+
+    def write(self, fs: Fs, path: str) -> None:
+        """Writes the promise durably."""
+        content = " ".join([self.timestamp.internal, f"{self.given_s:.3f}", self.boot, *self.names]).encode("ascii")
+        try:
+            fs.create_file(path, content, mode=0o600)
+        except FileExistsError:
+            fs.replace_file(path, content, mode=0o600)
+
+    def holds_off(self, machine: Machine) -> bool:
+        """Returns whether other writes must wait. A promise from an earlier boot is at least as old as this boot."""
+        return machine.now_s - (self.given_s if machine.boot == self.boot else 0.0) < HELD_S
+
+    def is_later_than(self, other: Promise | None) -> bool:
+        return other is None or self.timestamp > other.timestamp
+
+    def is_good(self, timestamp: Timestamp, live: LiveSet, machine: Machine) -> bool:
+        """Returns whether the write with this timestamp may proceed."""
+        is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
+        return is_in_time and self.timestamp == timestamp and self.names == live.names
+
+
+def unkept(last: Promise | None, earlier: Promise | None, machine: Machine) -> list[Unkept]:
+    """Returns the two promises of an object in the form in which they are reported to the proxy."""
+    found = [] if earlier is None else [Unkept(earlier.timestamp, False)]
+    return found if last is None else [*found, Unkept(last.timestamp, last.holds_off(machine))]
+
+
+class Admission(NamedTuple):
+    """The checks that a write must pass before its file is linked."""
+
+    timestamp: Timestamp
+    order: Order
+    machine: Callable[[], Machine]
+    is_post: bool = False
+
+    def check(self, found: Promise | None, name: str, live: Callable[[], LiveSet]) -> None:
+        """Raises an error if the write must not proceed.
+
+        found: The object's current promise, if any.
+        live: Returns the object's live set.
+
+        Raises Promised if another write's promise blocks this one, Conflict if a newer version is stored, and
+        LostPromise if the write's own promise is no longer valid.
+        """
+        if self.order is not Order.BY_DATE:
+            present = live()
+            if present.timestamp is not None and self._is_outdated(present, present.timestamp):
+                raise Conflict(name, present.timestamp)
+        if self.order is Order.PROMISED:
+            if found is None or not found.is_good(self.timestamp, present, self.machine()):
+                raise LostPromise(name)
+        elif found is not None and self._is_blocked_by(found, live) and found.holds_off(self.machine()):
+            raise Promised(name, found.timestamp)
+
+    def _is_outdated(self, present: LiveSet, touched: Timestamp) -> bool:
+        """Returns whether a newer change supersedes this write.
+
+        A promised write that is superseded counts as done, so a POST alone must not supersede a promised PUT or DELETE.
+        """
+        file = present.data or present.tombstone
+        is_replaced = self.is_post or (file is not None and file.timestamp >= self.timestamp)
+        return touched > self.timestamp and (is_replaced or self.order is Order.LAST)
+
+    def _is_blocked_by(self, found: Promise, live: Callable[[], LiveSet]) -> bool:
+        """Returns whether a promise applies to this write.
+
+        It applies to earlier writes, and also to a later POST, which would appear on the old body and then on the new
+        one.
+        """
+        if self.timestamp < found.timestamp:
+            return True
+        return self.is_post and self.timestamp > found.timestamp and found.names == live().names
+
+
+def live_in(directory: str) -> LiveSet:
+    """Returns the live set of a hash directory, which need not exist. Raises OSError."""
+    try:
+        return resolve(os.listdir(directory))
+    except (FileNotFoundError, NotADirectoryError):
+        return NOTHING
+
+
+def refuse_newer(name: str, live: LiveSet, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
+    """Raises Conflict if the object is newer than the caller believes, or at least as new as `timestamp`.
+
+    data: The newest timestamp of a body or tombstone that the caller knows of.
+    touched: The newest timestamp of any change that the caller knows of.
+    """
+    found = live.timestamp
+    if found is None:
+        return
+    file = live.data or live.tombstone
+    if found > touched or found >= timestamp or (file is not None and file.timestamp > data):
+        raise Conflict(name, found)

@@ -1,0 +1,87 @@
+"""Removal of replicas that no longer belong on this drive. No other code deletes an object's live data.
+
+The replicator calls this for a handoff, after every primary has confirmed exactly the files to be removed. The rules
+are:
+
+1. Each hash directory is listed again under the partition's lock. If it does not hold exactly the confirmed names,
+   because a PUT, POST or DELETE has arrived since, it is left untouched.
+2. The suffix is invalidated before anything is removed, as for every change.
+3. A crash may leave some of the files. The next pass confirms them again and then removes them.
+4. An object stays if it was written so recently that its container update may not be safe yet
+   (outbox/intent_markers.py). If the server is killed, the update is rebuilt from this replica.
+5. The partition directory is removed, under its lock, when only hash files and locks remain. A process that waits for
+   that lock notices the removal (runtime/disk/fs.py), recreates the directory, and locks the new file.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.files.hashes import INVALID, LOCK, LOCK_TIMEOUT_S, PICKLE, PartitionHashes
+from objstore.storage.files.outbox.intent_markers import changed_ns
+from objstore.storage.files.replica import Replica, removal_order
+
+REPLICATION_LOCK = ".lock-replication"
+
+
+def remove_confirmed(
+    fs: Fs, partition_path: str, suffix: str, confirmed: Iterable[Replica], unsafe_since_ns: int | None = None
+) -> int:
+    """Removes the objects of one suffix that are unchanged since they were confirmed, and returns their number.
+
+    Objects that were written at or after unsafe_since_ns stay. Raises LockTimeout or OSError.
+    """
+    removed = 0
+    try:
+        with PartitionHashes(fs, partition_path).changing(suffix):
+            for replica in confirmed:
+                directory = f"{partition_path}/{suffix}/{replica.hash_hex}"
+                if (
+                    replica.is_understood
+                    and _holds_exactly(directory, replica.names)
+                    and (unsafe_since_ns is None or changed_ns(directory) < unsafe_since_ns)
+                ):
+                    for name in removal_order(replica.names):
+                        fs.unlink(f"{directory}/{name}")
+                    fs.remove_directory(directory)
+                    removed += 1
+            fs.remove_directory(f"{partition_path}/{suffix}")
+    except FileNotFoundError:
+        return removed  # Another process has removed the whole partition.
+    return removed
+
+
+def remove_partition(fs: Fs, partition_path: str) -> bool:
+    """Removes a partition directory that holds no object. Returns False if it holds an object or an unknown file.
+
+    Raises LockTimeout or OSError.
+    """
+    own = (PICKLE, INVALID, REPLICATION_LOCK, LOCK)
+    if set(_listed(partition_path)) - set(own):
+        return False
+    try:
+        with fs.lock(f"{partition_path}/{LOCK}", LOCK_TIMEOUT_S):
+            if set(_listed(partition_path)) - set(own):
+                return False
+            # Remove the hashes first, durably. Without them, everything that remains is rehashed. If they outlived
+            # hashes.invalid, the hashes of removed objects would be trusted.
+            fs.unlink(f"{partition_path}/{PICKLE}")
+            fs.sync_directory(partition_path)
+            for name in own[1:]:
+                fs.unlink(f"{partition_path}/{name}")
+            return fs.remove_directory(partition_path)
+    except FileNotFoundError:
+        return False
+
+
+def _holds_exactly(directory: str, names: tuple[str, ...]) -> bool:
+    return tuple(sorted(_listed(directory))) == names
+
+
+def _listed(directory: str) -> list[str]:
+    try:
+        return os.listdir(directory)
+    except (FileNotFoundError, NotADirectoryError):
+        return []

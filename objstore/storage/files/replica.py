@@ -1,0 +1,247 @@
+"""One replica of a partition as replication sees it: hash directories, the names in them, and the files.
+
+The Engine works with whole objects. Replicas are compared and repaired file by file, because a .data file and its .meta
+file have separate timestamps. The functions here take paths and may block, so they must run in a native thread of the
+drive. See doc/formats/objects.md and doc/formats/replication.md.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from objstore.core.hashing import HashSecrets
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP
+from objstore.storage.files import metadata
+from objstore.storage.files.hashes import is_suffix
+from objstore.storage.files.metadata import BadMetadata, OverflowMissing
+from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, FileBody, read_metadata
+from objstore.storage.files.resolve import NOTHING, File, LiveSet, overflow_owner, resolve
+
+_HASH = re.compile(r"[0-9a-f]{32}\Z")
+
+
+class Times(NamedTuple):
+    """The timestamp of each part of an object.
+
+    data: The timestamp of the .data file or the tombstone.
+    meta, content_type: The timestamp of a later POST that changed them, or None if those of the PUT apply.
+    """
+
+    data: Timestamp
+    meta: Timestamp | None = None
+    content_type: Timestamp | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Replica:
+    """One object in one replica of its partition. `names` is the sorted listing of its hash directory."""
+
+    hash_hex: str
+    times: Times
+    names: tuple[str, ...]
+
+    @property
+    def is_understood(self) -> bool:
+        """Whether every name in the directory is recognized. A directory with an unexpected name is never removed."""
+        return not resolve(self.names).unexpected
+
+
+@dataclass(slots=True)
+class OpenReplica:
+    """The files of one object, open for sending. The caller must close it.
+
+    name: The path /account/container/object.
+    data, meta: The unmerged headers of each file, in lower case and with timestamps, or None if there is no such file.
+    body: The body of the .data file.
+    """
+
+    name: str
+    times: Times
+    data: dict[str, str] | None = None
+    meta: dict[str, str] | None = None
+    body: FileBody | None = None
+    size: int = 0
+
+    def close(self) -> None:
+        if self.body is not None:
+            self.body.close()
+
+
+def is_hash(text: str) -> bool:
+    return _HASH.match(text) is not None
+
+
+def times_of(live: LiveSet) -> Times | None:
+    """Returns the timestamps of a live set, or None if it is empty or has only a POST, which cannot be sent alone."""
+    if live.data is None:
+        return None if live.tombstone is None else Times(live.tombstone.timestamp)
+    return Times(live.data.timestamp, live.meta.timestamp if live.meta else None, live.content_type)
+
+
+def inventory(partition_path: str, suffix: str) -> list[Replica]:
+    """Returns every object of one suffix directory, sorted by hash, without opening a file. Raises OSError."""
+    found = []
+    for hash_hex in sorted(_listed(f"{partition_path}/{suffix}")):
+        if is_hash(hash_hex) and hash_hex.endswith(suffix):
+            names = _listed(f"{partition_path}/{suffix}/{hash_hex}")
+            times = times_of(resolve(names))
+            if times is not None:
+                found.append(Replica(hash_hex, times, tuple(sorted(names))))
+    return found
+
+
+def body_bytes(partition_path: str, replicas: Iterable[Replica]) -> int:
+    """Returns the total size of the objects' bodies. An object that has been removed counts as 0. Raises OSError."""
+    total = 0
+    for replica in replicas:
+        live = resolve(replica.names)
+        if live.data is not None:
+            try:
+                path = f"{partition_path}/{replica.hash_hex[-3:]}/{replica.hash_hex}/{live.data.name}"
+                total += os.stat(path).st_size
+            except FileNotFoundError:
+                continue
+    return total
+
+
+def suffixes(partition_path: str) -> list[str]:
+    """Returns the sorted suffix directories of a partition."""
+    return sorted(name for name in _listed(partition_path) if is_suffix(name))
+
+
+def live_sets(partition_path: str, hashes: Iterable[str]) -> list[LiveSet]:
+    """Returns the live set of each hash directory, or NOTHING for one that does not exist. Raises OSError."""
+    return [_live(f"{partition_path}/{hash_hex[-3:]}/{hash_hex}") for hash_hex in hashes]
+
+
+def open_replica(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) -> OpenReplica | None:
+    """Opens the live files of one object. Returns None if it has been removed. Raises DamagedObject or OSError."""
+    directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
+    for attempt in range(MAX_LISTINGS):
+        live = _live(directory)
+        times = times_of(live)
+        if times is None:
+            return None
+        try:
+            return _open(fs, directory, live, times, hash_hex, secrets)
+        except (FileNotFoundError, OverflowMissing) as error:
+            if attempt == MAX_LISTINGS - 1:  # So many replacements are unlikely: a file is really missing.
+                raise DamagedObject(str(error)) from None
+        except BadMetadata as error:
+            raise DamagedObject(error.reason) from None
+    raise AssertionError("the last attempt returns or raises")
+
+
+def confirm(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) -> bool:
+    """Verifies an object, without reading its body, and makes it durable. Returns False if it does not exist.
+
+    This is called before another replica is removed in reliance on this one. Raises DamagedObject or OSError.
+    """
+    opened = open_replica(fs, partition_path, hash_hex, secrets)
+    if opened is None:
+        return False
+    opened.close()
+    directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
+    # The writer of these files may not have synced them. rsync does not.
+    for name in _listed(directory):
+        try:
+            fd = fs.open_read(f"{directory}/{name}")
+        except FileNotFoundError:
+            continue
+        try:
+            fs.sync(fd)
+        finally:
+            os.close(fd)
+    fs.sync_directory(directory)
+    return True
+
+
+def sync_parents(fs: Fs, partition_path: str, hashes: Iterable[str]) -> None:
+    """Syncs the parent directories of confirmed objects, up to the top of the drive."""
+    for suffix in sorted({hash_hex[-3:] for hash_hex in hashes}):
+        fs.sync_directory(f"{partition_path}/{suffix}")
+    fs.sync_directory(partition_path)
+    fs.sync_directory(os.path.dirname(partition_path))
+    fs.sync_directory(os.path.dirname(os.path.dirname(partition_path)))
+
+
+def removal_order(names: Collection[str]) -> list[str]:
+    """Returns the names of a directory in a safe order of removal.
+
+    The data goes before the .meta files, so that a reader finds no object instead of an object without its POST.
+    Overflow files go after their owners.
+    """
+    live = resolve(names)
+    data = [live.data.name] if live.data else []
+    others = [name for name in live.names if name not in data]
+    owned = [name for name in names if overflow_owner(name) in live.names]
+    # Obsolete files go first. They are harmless only while the files that supersede them exist.
+    return [*live.obsolete, *data, *others, *owned]
+
+
+def _open(fs: Fs, directory: str, live: LiveSet, times: Times, hash_hex: str, secrets: HashSecrets) -> OpenReplica:
+    if live.data is None:
+        assert live.tombstone is not None, "there are times, so there is a file"
+        found = read_metadata(fs, directory, live.tombstone.name)
+        return OpenReplica(_checked_name(found.name, hash_hex, secrets), times)
+    opened = _open_data(fs, directory, live.data, times, hash_hex, secrets)
+    try:
+        opened.meta = _posted(fs, directory, live)
+    except BaseException:
+        opened.close()
+        raise
+    return opened
+
+
+def _open_data(fs: Fs, directory: str, file: File, times: Times, hash_hex: str, secrets: HashSecrets) -> OpenReplica:
+    fd = fs.open_read(f"{directory}/{file.name}")
+    try:
+        size = os.fstat(fd).st_size
+        found = metadata.read(fs, fd, lambda checksum: fs.content(f"{directory}/.{file.name}.{checksum}"))
+        _checked_name(found.name, hash_hex, secrets)
+        if found.headers.get(CONTENT_LENGTH) != str(size):
+            raise DamagedObject(
+                f"{file.name} holds {size} bytes, but its metadata says {found.headers.get(CONTENT_LENGTH)}"
+            )
+    except BaseException:
+        os.close(fd)
+        raise
+    return OpenReplica(found.name, times, found.headers, None, FileBody(fd, size), size)
+
+
+def _posted(fs: Fs, directory: str, live: LiveSet) -> dict[str, str] | None:
+    """Headers of the POST in effect, with the content type of another one where that is newer."""
+    if live.meta is None:
+        return None
+    headers = dict(read_metadata(fs, directory, live.meta.name).headers)
+    if live.content_type_meta is not None:
+        typed = read_metadata(fs, directory, live.content_type_meta.name).headers
+        for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP):
+            if key in typed:
+                headers[key] = typed[key]
+    return headers
+
+
+def _checked_name(name: str, hash_hex: str, secrets: HashSecrets) -> str:
+    parts = name.split("/", 3)
+    if len(parts) != 4 or parts[0] or secrets.hash_path(*parts[1:]) != hash_hex:
+        raise DamagedObject(f"holds {name!r}, which belongs elsewhere")
+    return name
+
+
+def _live(directory: str) -> LiveSet:
+    names = _listed(directory)
+    return resolve(names) if names else NOTHING
+
+
+def _listed(directory: str) -> list[str]:
+    try:
+        return os.listdir(directory)
+    except (FileNotFoundError, NotADirectoryError):
+        return []

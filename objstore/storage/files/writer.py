@@ -1,0 +1,317 @@
+"""Crash-safe writes of one file of a hash directory. A crash leaves either the old or the new object, complete.
+
+The steps run in this order:
+
+1. The directories are created. Their entries are synced in step 6, where one journal commit covers them all.
+2. The body is written to an anonymous file (O_TMPFILE), or to a temporary file in tmp[-N] if that is unsupported.
+3. The metadata is written to the file's attributes. Metadata that does not fit goes to an overflow file, which is
+   linked and synced first. An upload that may be large is synced now.
+4. Under the partition's lock, the suffix is invalidated. hashes.invalid and the file are synced together.
+5. Still under the lock, the file is linked unless a promise blocks it (promises.py). If the name exists, the file is
+   linked under a temporary name and renamed over it. Unlinking first would leave a moment without any copy.
+6. The hash directory is synced, together with every parent directory that has a new entry.
+7. The superseded files are removed.
+
+No reader can see the write before step 5, and it may be acknowledged after step 6. See doc/formats/objects.md.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from mmap import PAGESIZE
+from types import TracebackType
+from typing import Self
+
+from objstore.core.hashing import partition_of
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.checksum import EMPTY, crc32c
+from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.engine import data_headers
+from objstore.storage.files import metadata
+from objstore.storage.files.cleanup import CleaningRules, clean
+from objstore.storage.files.hashes import PartitionHashes
+from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.metadata import Metadata
+from objstore.storage.files.promises import Admission, Machine, Promise, live_in
+from objstore.storage.files.resolve import data_name, overflow_name, overflow_owner
+from objstore.wire.consistency.promise import Order
+
+PREALLOCATE_FROM_BYTES = 1 << 16
+"""A smaller body is written with one call, which allocates its blocks itself."""
+MAX_LINK_ATTEMPTS = 3
+"""The maximum number of attempts to create directories that a cleaner concurrently removes because they are empty."""
+
+_NO_UNNAMED_FILES = frozenset({errno.EOPNOTSUPP, errno.EISDIR, errno.EINVAL})
+
+
+@dataclass(frozen=True, slots=True)
+class WriteSettings:
+    """The tuning of uploads.
+
+    bytes_per_sync: An upload is flushed after this many bytes, so that a large one does not end in one long stall.
+    past_cache_from_bytes: Larger uploads use direct I/O, which halves the CPU cost and keeps hot data in the page
+    cache.
+    """
+
+    bytes_per_sync: int = 512 << 20
+    past_cache_from_bytes: int = 5 << 20
+    preallocate: bool = True
+
+
+class NamedLater:
+    """A new file of one hash directory that is not linked into it yet."""
+
+    def __init__(self, fs: Fs, layout: DeviceLayout, address: ObjectAddress) -> None:
+        self.fs = fs
+        self.layout = layout
+        self.address = address
+        self.partition = layout.partition(address.policy_index, address.partition)
+        self.directory = f"{self.partition}/{address.suffix}/{address.hash_hex}"
+        self.fd = -1
+        self._temporary: str | None = None
+        self._unsynced: list[str] = []
+        self._has_replaced = False
+        self.is_new_directory = False
+
+    def open(self, *, expects_directory: bool = False) -> None:
+        """Performs steps 1 and 2. expects_directory is a hint that the hash directory exists. Raises OSError."""
+        if expects_directory:
+            try:
+                self.fd = self.fs.open_unnamed(self.directory)
+                return
+            except OSError as error:
+                if error.errno != errno.ENOENT and error.errno not in _NO_UNNAMED_FILES:
+                    raise
+        for _ in range(MAX_LINK_ATTEMPTS):
+            changed = self.fs.create_directories(self.directory)
+            # A concurrent writer finds that the directory exists, and therefore does the cleaning itself.
+            self.is_new_directory = bool(changed)
+            self._unsynced += changed
+            try:
+                self.fd = self.fs.open_unnamed(self.directory)
+                return
+            except FileNotFoundError:
+                continue  # A cleaner has removed the empty directory in the meantime.
+            except OSError as error:
+                if error.errno not in _NO_UNNAMED_FILES:
+                    raise
+            directory = self.layout.temporary(self.address.policy_index)
+            self.fs.create_directories(directory)
+            self.fd, self._temporary = self.fs.open_temporary(directory)
+            return
+        raise OSError(errno.ENOENT, "the directory was removed repeatedly", self.directory)
+
+    def publish(
+        self,
+        name: str,
+        found: Metadata,
+        next_part_power: int | None,
+        rules: CleaningRules,
+        admission: Admission,
+        *,
+        is_small: bool = False,
+    ) -> None:
+        """Performs steps 3 to 7. Raises OSError, LockTimeout, Promised or LostPromise.
+
+        is_small: So little data is left to sync that it can be synced while the partition's lock is held.
+        """
+        blob = metadata.encode(found)
+        if not metadata.write(self.fs, self.fd, blob):
+            self._write_overflow(name, blob)
+        if not is_small:
+            self.fs.sync(self.fd)
+        self._link_under_lock(name, admission, (self.fd,) if is_small else ())
+        # The order does not matter: until all directories are durable, a crash loses only an unacknowledged write.
+        self.fs.sync_directories([self.directory, *dict.fromkeys(self._unsynced)])
+        if next_part_power is not None:
+            self._link_in_next_partition(name, blob, next_part_power, rules)
+        if not self.is_new_directory:
+            clean(self.fs, self.directory, rules)
+        if self._has_replaced:
+            self._drop_overflow_of_replaced(name, blob)
+
+    def close(self) -> None:
+        if self.fd >= 0:
+            os.close(self.fd)
+            self.fd = -1
+        if self._temporary is not None:
+            self.fs.unlink(self._temporary)
+            self._temporary = None
+
+    def _write_overflow(self, owner: str, blob: bytes) -> None:
+        """Writes the overflow file, which is linked and durable before its owner is.
+
+        Its name contains its checksum, so an existing file of that name has the same content.
+        """
+        path = f"{self.directory}/{overflow_name(owner, metadata.checksum_of(blob))}"
+        overflow = NamedLater(self.fs, self.layout, self.address)
+        overflow.open()
+        try:
+            self.fs.write(overflow.fd, blob)
+            self.fs.sync(overflow.fd)
+            with suppress(FileExistsError):
+                overflow.link(path)
+        finally:
+            overflow.close()
+        self.fs.sync_directory(self.directory)
+
+    def _link_under_lock(self, name: str, admission: Admission, unsynced: Sequence[int]) -> None:
+        path = f"{self.directory}/{name}"
+        promise = self.layout.promise(self.address)
+        for attempt in range(MAX_LINK_ATTEMPTS):
+            try:
+                with PartitionHashes(self.fs, self.partition).changing(self.address.suffix, unsynced):
+                    found = Promise.read(self.fs, promise)
+                    admission.check(found, self.address.name, lambda: live_in(self.directory))
+                    try:
+                        self._link_or_replace(path)
+                    except FileNotFoundError:
+                        # The hasher removed the empty directory. It cannot do so again while the lock is held.
+                        self._unsynced += self.fs.create_directories(self.directory)
+                        self._link_or_replace(path)
+                    if admission.order is Order.PROMISED:
+                        self.fs.unlink(promise)
+                return
+            except FileNotFoundError:
+                if attempt == MAX_LINK_ATTEMPTS - 1:
+                    raise
+                self._unsynced += self.fs.create_directories(self.directory)
+
+    def _link_or_replace(self, path: str) -> None:
+        if self._temporary is not None:
+            self._has_replaced = os.path.lexists(path)
+            self.fs.rename(self._temporary, path)
+            self._temporary = None
+            return
+        try:
+            self.fs.link(self.fd, path)
+        except FileExistsError:
+            directory, name = os.path.split(path)
+            # This is the format of rsync's temporary names, which every implementation removes when they are old.
+            temporary = f"{directory}/.{name}.{os.urandom(3).hex()}"
+            self.fs.link(self.fd, temporary)
+            self.fs.rename(temporary, path)
+            self._has_replaced = True
+
+    def link(self, path: str) -> None:
+        """Links the file under a new name. Raises FileExistsError."""
+        if self._temporary is None:
+            self.fs.link(self.fd, path)
+        else:
+            self.fs.link_name(self._temporary, path)
+
+    def _drop_overflow_of_replaced(self, owner: str, blob: bytes) -> None:
+        """Removes the overflow file of the file that this one has replaced."""
+        own_overflow = overflow_name(owner, metadata.checksum_of(blob))
+        for name in os.listdir(self.directory):
+            if name != own_overflow and overflow_owner(name) == owner:
+                self.fs.unlink(f"{self.directory}/{name}")
+
+    def _link_in_next_partition(self, name: str, blob: bytes, part_power: int, rules: CleaningRules) -> None:
+        """Also links the file into the partition that the object will belong to after the partition power increase."""
+        partition = str(partition_of(bytes.fromhex(self.address.hash_hex), 32 - part_power))
+        if partition == self.address.partition:
+            return
+        directory = self.layout.object(
+            ObjectAddress(
+                self.address.device, partition, self.address.policy_index, self.address.name, self.address.hash_hex
+            )
+        )
+        changed = self.fs.create_directories(directory)
+        with PartitionHashes(self.fs, self.layout.partition(self.address.policy_index, partition)).changing(
+            self.address.suffix
+        ):
+            for each in (overflow_name(name, metadata.checksum_of(blob)), name):
+                with suppress(FileNotFoundError, FileExistsError):
+                    self.fs.link_name(f"{self.directory}/{each}", f"{directory}/{each}")
+        self.fs.sync_directories([directory, *changed])
+        clean(self.fs, directory, rules)
+
+
+class DiskWriter:
+    """An upload to a drive. It implements the Writer of the engine's contract."""
+
+    def __init__(
+        self,
+        file: NamedLater,
+        settings: WriteSettings,
+        rules: Callable[[], CleaningRules],
+        machine: Callable[[], Machine],
+    ) -> None:
+        self._file = file
+        self._boot_time = machine
+        self._settings = settings
+        self._rules = rules
+        self._size = 0
+        self._synced = 0
+        self._in_cache = 0
+        self._crc = EMPTY
+        self._is_direct_io = False
+
+    def go_past_cache(self) -> None:
+        """Switches to direct I/O, which stays on for as long as the writes are aligned."""
+        self._is_direct_io = self._file.fs.bypass_cache(self._file.fd, True)
+
+    @property
+    def size(self) -> int:
+        return self._size
+
+    @property
+    def crc32c(self) -> int:
+        return self._crc
+
+    @property
+    def ends_quickly(self) -> bool:
+        return self._file.is_new_directory and self._in_cache <= self._settings.past_cache_from_bytes
+
+    def write(self, data: bytes | memoryview) -> None:
+        with disk_errors(self._file.address.device):
+            self._append(memoryview(data))
+            self._crc = crc32c(data, self._crc)
+            self._size += len(data)
+            if self._size - self._synced >= self._settings.bytes_per_sync:
+                self._file.fs.sync_data(self._file.fd)
+                self._file.fs.drop_cache(self._file.fd, self._synced, self._size - self._synced)
+                self._synced = self._size
+                self._in_cache = 0
+
+    def _append(self, data: memoryview) -> None:
+        fs, fd = self._file.fs, self._file.fd
+        if self._is_direct_io:
+            whole_pages = len(data) // PAGESIZE * PAGESIZE
+            data = data[fs.write_past_cache(fd, data[:whole_pages]) :]
+            if not data:
+                return
+            # This is the unaligned end of the body, or a buffer that is not aligned for direct I/O.
+            fs.bypass_cache(fd, False)
+            self._is_direct_io = False
+        fs.write(fd, data)
+        self._in_cache += len(data)
+
+    def commit(
+        self,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        *,
+        next_part_power: int | None = None,
+        order: Order = Order.BY_DATE,
+    ) -> None:
+        stored = Metadata(self._file.address.name, data_headers(timestamp, headers, self._size, self._crc))
+        admission = Admission(timestamp, order, self._boot_time)
+        with disk_errors(self._file.address.device):
+            self._file.publish(
+                data_name(timestamp), stored, next_part_power, self._rules(), admission, is_small=self.ends_quickly
+            )
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._file.close()

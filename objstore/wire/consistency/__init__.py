@@ -1,0 +1,1 @@
+"""The messages of strong consistency. The package objstore.consistency explains the protocol."""

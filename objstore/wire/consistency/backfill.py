@@ -1,0 +1,61 @@
+"""Backfill: a stale replica requests all data from another replica. Pure.
+
+This is an extension, and applies to objects, containers and accounts.
+
+    > REPLICATE /device/partition                            the first of the partitions
+    > Content-Type: application/x-objstore-catch-up
+    > X-Objstore-To: 17                                      the ID of the requesting drive
+    > 12 15 20                                               at most PARTITIONS_MAX partitions
+
+    < 200, the same Content-Type
+    < 12 20                                                  those for which the requester now has all the server's data
+
+A partition is omitted if it takes longer than one response may, in which case the replicators continue with it, or if
+the server's ring does not yet list the requester as a primary. The requester then repeats the request. Swift's servers
+and earlier releases mistake it for another request, and respond without this Content-Type.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import title
+from objstore.wire.consistency.times import TO, devices_in
+from objstore.wire.header_values import Header
+
+CONTENT_TYPE = "application/x-objstore-catch-up"
+PARTITIONS_MAX = 1000
+BYTES_MAX = PARTITIONS_MAX * 11
+ANSWER_S = 5.0
+"""How long the server works on one response. It may take somewhat longer to finish the current partition."""
+
+
+def is_question(header: Header) -> bool:
+    return header("content-type") == CONTENT_TYPE
+
+
+def headers_of(device_id: int) -> list[tuple[str, str]]:
+    """Returns the headers of the request."""
+    return [("Content-Type", CONTENT_TYPE), (title(TO), str(device_id))]
+
+
+def encode(partitions: Iterable[int]) -> bytes:
+    return " ".join(map(str, partitions)).encode()
+
+
+def asked(header: Header, body: bytes) -> tuple[int, list[int]]:
+    """Returns the requester's drive ID and the partitions. Raises BadRequest."""
+    devices, names = devices_in(header(TO)), body.split()
+    if len(devices) != 1 or not 0 < len(names) <= PARTITIONS_MAX:
+        raise BadRequest(f"expected {TO} with one device, and 1 to {PARTITIONS_MAX} partitions")
+    if not all(name.isdigit() and len(name) < 11 for name in names):
+        raise BadRequest("expected partition numbers")
+    return devices[0], [int(name) for name in names]
+
+
+def confirmed(wanted: Collection[int], headers: Mapping[str, str], body: bytes) -> frozenset[int] | None:
+    """Returns the partitions that a 200 response confirms, or None if the server does not support backfill."""
+    if headers.get("content-type") != CONTENT_TYPE:
+        return None
+    return frozenset(int(name) for name in body.split() if name.isdigit() and len(name) < 11) & frozenset(wanted)

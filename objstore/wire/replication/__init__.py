@@ -1,0 +1,1 @@
+"""The messages of replication between storage servers."""

@@ -1,0 +1,99 @@
+"""Change tokens on the wire: the check whether partitions have changed since they were last compared.
+
+This is an extension, and applies to objects, containers and accounts. A REPLICATE that compares a partition or a
+database (replicate_objects.py, replicate_database.py) can request the change token of the peer's partition:
+
+    > X-Backend-Objstore-Stamp: yes
+    < X-Backend-Objstore-Stamp: <32 hexadecimal digits>      taken before the response was built; zeros mean none
+
+A replicator that has cached the tokens of many partitions then checks them all in one request:
+
+    > REPLICATE /device/partition                            the first of the partitions
+    > Content-Type: application/x-objstore-stamps
+    > 16 bytes                                               the BLAKE2b of the cached tokens, concatenated
+    > 4 bytes each                                           at most PARTITIONS_MAX partitions, little-endian
+
+    < 204                                                    all tokens are unchanged
+    < 200, the same Content-Type                             the current tokens of these partitions, 16 bytes each
+
+A server that provides no tokens never gets this request. A server that has stopped providing them mistakes it for a
+request about the first partition. Its response then contains no tokens, and all partitions are compared.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import blake2b
+from typing import NamedTuple
+
+from objstore.core.change_tokens import STAMP_BYTES, UNSETTLED, is_same
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import title
+from objstore.wire.header_values import Header
+
+CONTENT_TYPE = "application/x-objstore-stamps"
+STAMP = "x-backend-objstore-stamp"
+WANTED = (title(STAMP), "yes")
+PARTITIONS_MAX = 4096
+"""The most partitions in one request, so that the response is quick."""
+_NUMBER_BYTES = 4
+QUESTION_BYTES = STAMP_BYTES + PARTITIONS_MAX * _NUMBER_BYTES
+
+
+def is_wanted(header: Header) -> bool:
+    return header(STAMP) is not None
+
+
+def stamp_in(headers: Mapping[str, str]) -> bytes:
+    """Returns the token in a response, or UNSTABLE if it is missing or invalid."""
+    try:
+        token = bytes.fromhex(headers.get(STAMP, ""))
+    except ValueError:
+        return UNSETTLED
+    return token if len(token) == STAMP_BYTES else UNSETTLED
+
+
+def is_question(header: Header) -> bool:
+    """Returns whether a REPLICATE is a check of many partitions' tokens."""
+    return header("content-type") == CONTENT_TYPE
+
+
+class Question(NamedTuple):
+    digest: bytes
+    partitions: list[int]
+
+    @classmethod
+    def about(cls, remembered: Mapping[int, bytes]) -> Question:
+        """Builds the query from the cached tokens, keyed by partition."""
+        return cls(_digest(remembered.values()), list(remembered))
+
+    def encode(self) -> bytes:
+        return self.digest + b"".join([number.to_bytes(_NUMBER_BYTES, "little") for number in self.partitions])
+
+    @classmethod
+    def parse(cls, body: bytes) -> Question:
+        """Parses a request body. Raises BadRequest."""
+        if not STAMP_BYTES < len(body) <= QUESTION_BYTES or (len(body) - STAMP_BYTES) % _NUMBER_BYTES:
+            raise BadRequest(f"Invalid request body: {len(body)} bytes")
+        places = range(STAMP_BYTES, len(body), _NUMBER_BYTES)
+        return cls(body[:STAMP_BYTES], [int.from_bytes(body[at : at + _NUMBER_BYTES], "little") for at in places])
+
+    def is_unchanged(self, stamps: Sequence[bytes]) -> bool:
+        """Returns whether the response is 204, given the current tokens of these partitions."""
+        return UNSETTLED not in stamps and _digest(stamps) == self.digest
+
+
+def changed(remembered: Mapping[int, bytes], headers: Mapping[str, str], body: bytes) -> set[int]:
+    """Returns the partitions that a 200 response shows as changed, which is all of them if it has no tokens."""
+    if headers.get("content-type") != CONTENT_TYPE or len(body) != len(remembered) * STAMP_BYTES:
+        return set(remembered)
+    tokens = (body[at : at + STAMP_BYTES] for at in range(0, len(body), STAMP_BYTES))
+    return {
+        partition
+        for (partition, before), token in zip(remembered.items(), tokens, strict=True)
+        if not is_same(token, before)
+    }
+
+
+def _digest(tokens: Iterable[bytes]) -> bytes:
+    return blake2b(b"".join(tokens), digest_size=STAMP_BYTES).digest()

@@ -1,0 +1,87 @@
+"""What machines say of themselves, put together: one verdict, and nobody who is silent is left out."""
+
+import pytest
+
+from objstore.admin.fan_out import Answers
+from objstore.admin.reports.cluster_report import checked, put_together
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.ring.formats.ring_file import load
+from tests.support.cluster import objstore
+
+
+@pytest.fixture
+def directory(tmp_path):
+    code, _, error = objstore("init", tmp_path / "c", "--nodes", 3, "--replicas", 3, "--port", 0, "--part-power", 4)
+    assert code == 0, error
+    return ClusterDirectory(tmp_path / "c")
+
+
+def reason(what, node, text, severity="DEGRADED"):
+    return {"severity": severity, "what": what, "node": node, "text": text, "step": "objstore doctor /there"}
+
+
+def report(name, *reasons, lost=()):
+    drive = {"name": "d1", "problem": "", "size_bytes": 100, "free_bytes": 50, "leaving": 0}
+    node = {"name": name, "state": "ready", "drives": [drive], "daemons": []}
+    return {"reasons": list(reasons), "nodes": [node], "lost": list(lost)}
+
+
+def others(**reports):
+    return Answers({name: checked(Fields(each, name)) for name, each in reports.items()})
+
+
+def test_every_machine_has_its_nodes_and_reasons_and_the_worst_verdict_counts(directory):
+    stale = reason("replication", "n2", "object replication of n2 ended its last pass 9 days ago", "DATA AT RISK")
+    found = put_together(directory, report("n1", reason("full", "n1", "n1 d1: full")), others(n2=report("n2", stale)))
+    assert found["verdict"] == "DATA AT RISK"
+    assert [node["name"] for node in found["nodes"]] == ["n1", "n2"]
+    assert [(each["node"], each["machine"]) for each in found["reasons"]] == [("n2", "n2"), ("n1", "")]
+
+
+def test_a_node_that_is_silent_is_named_once(directory):
+    heard = reason("unknown", "n2", "n2: its agent does not answer")
+    silent = Answers({}, {"n2": "Connection refused", "n3": "no answer"})
+    found = put_together(directory, report("n1", heard), silent)
+    assert [(node["name"], node["state"], node.get("problem")) for node in found["nodes"]] == [
+        ("n1", "ready", None),
+        ("n2", "silent", "Connection refused"),
+        ("n3", "silent", "no answer"),
+    ]
+    assert [each["text"] for each in found["reasons"]] == [
+        "n2: its agent does not answer",
+        "node n3 did not report its status: no answer",
+    ]
+
+
+def test_what_others_say_of_others_is_not_repeated(directory):
+    told = [reason("unknown", "n1", "n1: its agent does not answer"), reason("ring", "n1", "n1: its ring differs")]
+    own = reason("unknown", "n2", "n2: its disks did not answer within 1.5 s")
+    found = put_together(directory, report("n1"), others(n2=report("n2", *told, own)))
+    assert [each["text"] for each in found["reasons"]] == [own["text"]]
+
+
+def test_copies_that_are_missing_on_two_machines_are_counted_together(directory):
+    devices = [device for device in load(directory.etc / "object.ring.gz").devices if device is not None]
+    first, second = ([{"ip": device.ip, "port": device.port, "drive": device.device}] for device in devices[:2])
+    alone = reason("copies", "", "object ring: 16 partitions with 2 of 3 replicas available")
+    found = put_together(
+        directory, report("n1", alone, lost=first), others(n2=report("n2", alone, lost=second), n3=report("n3"))
+    )
+    assert [each["text"] for each in found["reasons"]] == ["object ring: 16 partitions with 1 of 3 replicas available"]
+    assert found["verdict"] == "DATA AT RISK"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"reasons": [reason("full", "n2", "", "FINE")]},
+        {"reasons": None},
+        {"nodes": [{"name": "n2"}]},
+        {"lost": [{"ip": "127.0.0.1"}]},
+    ],
+    ids=["severity", "reasons", "nodes", "lost"],
+)
+def test_what_is_no_report_is_refused(change):
+    with pytest.raises(BadFields):
+        checked(Fields({**report("n2"), **change}, "n2"))

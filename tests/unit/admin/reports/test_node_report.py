@@ -1,0 +1,36 @@
+"""What administrators see of the nodes in one directory."""
+
+from pathlib import Path
+
+from objstore.admin.reports.node_report import STEPS, report
+from objstore.cluster.health import rules
+from objstore.cluster.health.rules import DiskFact, Facts, Reason, Verdict
+from objstore.cluster.status.report import Status
+
+
+def test_nodes_have_their_drives_and_daemons_and_reasons_the_step_that_helps():
+    rows = [("proxy-server", "-", "ready"), ("object-server", "n1", "ready"), ("object-server", "n2", "held")]
+    processes = [{"role": role, "node": node, "state": state} for role, node, state in rows]
+    disks = (DiskFact("n1", "d1", size=100, avail=40, partitions=7), DiskFact("n2", "d2", "gone"))
+    reason = Reason(Verdict.DEGRADED, "node", "n2", "node n2 is held down")
+    daemons = [{"node": "n1", "daemon": "object-updater", "state": "waiting", "started": 5.0, "elapsed": 1.5}]
+    lost = frozenset({(("127.0.0.1", 6200), "d2")})
+    status = Status({"processes": processes}, daemons, Facts(disks=disks, lost=lost), [reason])
+    found = report("/a cluster", status, {("n2", "d2"): 3}, {("n1", "d1"): 2})
+    assert found["reasons"][0]["step"] == "objstore node start '/a cluster' n2"
+    assert [(node["name"], node["state"], node["drives"][0]["name"]) for node in found["nodes"]] == [
+        ("n1", "ready", "d1"),
+        ("n2", "held", "d2"),
+    ]
+    assert [(node["drives"][0]["leaving"], node["drives"][0]["errors"]) for node in found["nodes"]] == [(0, 2), (3, 0)]
+    assert [[daemon["name"] for daemon in node["daemons"]] for node in found["nodes"]] == [["object-updater"], []]
+    assert found["lost"] == [{"ip": "127.0.0.1", "port": 6200, "drive": "d2"}]
+
+
+def test_there_is_a_step_for_every_reason():
+    """The page for operators has them all, and a reason is a word of verdict.py."""
+    text = (Path(__file__).parents[4] / "doc/operations/health.md").read_text()
+    table = text.partition("| `what` |")[2].partition("\n\n")[0]
+    named = {what for line in table.split("\n")[2:] for what in line.split("|")[1].replace(" ", "").split(",")}
+    assert named == set(STEPS)
+    assert all(f'"{what}"' in Path(rules.__file__).read_text() for what in STEPS)

@@ -1,0 +1,126 @@
+"""Of what a drive has votes, and how one that lost something is known (consistency/sync_state.py)."""
+
+import os
+import shutil
+
+import pytest
+
+from objstore.consistency.sync_state import NONE, REMEMBERED_S, Ballot, Votes, withhold
+from objstore.runtime.disk.fs import Fs
+from tests.support.clock import SimClock
+
+
+class Drive:
+    """d1 of a node, on which partitions 0 and 3 have been marked."""
+
+    def __init__(self, root):
+        self.clock = SimClock()
+        self.path, self.memory = root / "devices" / "d1", root / "cache"
+        self.path.mkdir(parents=True)
+        self.memory.mkdir()
+        self.mark("0", "3")
+
+    def mark(self, *partitions):
+        return self.votes().write(Fs(), "d1", Ballot(frozenset(partitions), 8))
+
+    def votes(self, datadir="objects"):
+        """As another process has them."""
+        return Votes(self.path.parent, self.memory, datadir, self.clock)
+
+    def has(self, votes=None):
+        """Partitions with a vote."""
+        votes = votes or self.votes()
+        return [partition for partition in range(8) if votes.has("d1", str(partition))]
+
+
+@pytest.fixture
+def drive(tmp_path):
+    return Drive(tmp_path)
+
+
+def emptied(drive):
+    shutil.rmtree(drive.path)
+    drive.path.mkdir()
+
+
+def filled_again(drive):
+    emptied(drive)
+    (drive.path / "objects" / "0").mkdir(parents=True)
+
+
+def copied(drive):
+    shutil.copytree(drive.path, drive.path.with_name("copy"))
+    shutil.rmtree(drive.path)
+    drive.path.with_name("copy").rename(drive.path)
+
+
+def older(drive):
+    """As a snapshot of the file system has it, inodes and all."""
+    held = drive.path.with_name("held")
+    held.mkdir()
+    os.link(drive.path / "votes" / "objects", held / "objects")
+    drive.mark("0", "3")
+    drive.mark("0", "3")
+    (held / "objects").replace(drive.path / "votes" / "objects")
+
+
+def long_away(drive):
+    drive.clock.advance(REMEMBERED_S + 1)
+
+
+def damaged(drive):
+    (drive.path / "votes" / "objects").write_bytes(b"\xff\n")
+
+
+def added(drive):
+    withhold(Fs(), drive.path)
+
+
+LOST = [emptied, filled_again, copied, older, long_away, damaged, added]
+
+
+@pytest.mark.parametrize("what", LOST)
+def test_a_drive_that_may_have_lost_something_has_no_vote(drive, what):
+    running = drive.votes()
+    assert drive.has(running) == [0, 3]
+    what(drive)
+    assert drive.has() == []
+    assert drive.votes().ballot("d1") == NONE
+    if what not in (long_away, older):  # Who runs knows that he was here, and the files of the time before.
+        assert drive.has(running) == []
+
+
+@pytest.mark.parametrize("what", LOST)
+def test_it_has_those_again_that_are_written_then(drive, what):
+    running = drive.votes()
+    what(drive)
+    drive.mark("3")
+    assert drive.has(running) == drive.has() == [3]
+
+
+def test_a_drive_that_was_never_marked_votes_for_everything(drive):
+    assert drive.has(drive.votes("containers")) == list(range(8))
+    assert drive.votes("containers").ballot("d1") is None
+
+
+def test_a_drive_counts_alone_where_the_node_remembers_nothing(drive):
+    shutil.rmtree(drive.memory)
+    assert drive.has() == [0, 3]
+    drive.mark("4")
+    assert drive.has() == [4]
+
+
+def test_a_file_that_was_not_put_in_place_changes_nothing(drive):
+    class Full(Fs):
+        def rename_durable(self, source, target):
+            raise OSError("cut off")
+
+    with pytest.raises(OSError):
+        drive.votes().write(Full(), "d1", Ballot(frozenset("5"), 8))
+    assert drive.has() == [0, 3]
+    assert os.listdir(drive.path / "votes") == ["objects"]
+
+
+@pytest.mark.parametrize("count, partitions", [(8, {"0", "3"}), (16, {"0", "1", "6", "7"}), (4, set()), (32, set())])
+def test_a_partition_becomes_two_when_their_number_is_doubled(count, partitions):
+    assert Ballot(frozenset({"0", "3"}), 8).under(count) == partitions

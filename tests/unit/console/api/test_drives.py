@@ -1,0 +1,51 @@
+"""Changes of drives by the console's API: nothing before its plan was seen, and the same as by `objstore drive`."""
+
+import pytest
+
+from objstore.ring.formats.ring_file import load
+
+NEW = {"action": "add", "node": "n1", "drive": "d2"}
+
+
+def drives(directory):
+    return {device.device for device in load(directory.etc / "object.ring.gz").devices if device is not None}
+
+
+def test_a_plan_changes_nothing_and_is_carried_out_when_the_rings_are_the_same(ask, directory):
+    status, plan = ask("POST", "drive-plans", NEW)
+    assert (status, plan["refusals"], plan["command"]) == (200, [], f"objstore drive add {directory.root} n1 d2")
+    assert plan["moves"] > 0 and [drive["name"] for drive in plan["drives"]] == ["n1/d1", "n1/d2"]
+    assert drives(directory) == {"d1"}
+    assert ask("POST", "drive-changes", {**NEW, "version": plan["version"]}) == (200, {"version": 2})
+    assert drives(directory) == {"d1", "d2"} and (directory.nodes / "n1" / "d2").is_dir()
+    status, answer = ask("POST", "drive-changes", {**NEW, "drive": "d3", "version": plan["version"]})
+    assert status == 409 and "plan again" in answer["error"]
+    assert drives(directory) == {"d1", "d2"}
+    assert 'author="cluster:admin" did="drive add n1 d2"' in directory.log_file("changes", "-").read_text()
+
+
+def test_a_refusal_is_part_of_the_plan(ask):
+    status, plan = ask("POST", "drive-plans", {"action": "remove", "node": "n1", "drive": "d1"})
+    assert status == 200 and "drain it first" in plan["refusals"][0]
+
+
+@pytest.mark.parametrize(
+    ("changed", "status", "text"),
+    [
+        ({"action": "burn"}, 400, "expected add, drain, replace, remove"),
+        ({"node": "n9"}, 409, "no node has that name"),
+        ({"drive": "../d2"}, 409, "expected the name of a drive"),
+        ({"drive": 2}, 400, "drive"),
+        ({"action": "replace"}, 400, "by"),
+        ({"action": "remove", "is_lost": "yes"}, 400, "is_lost"),
+    ],
+    ids=lambda value: str(value) if isinstance(value, dict) else None,
+)
+def test_what_is_no_change_is_refused(ask, changed, status, text):
+    found, answer = ask("POST", "drive-plans", {**NEW, **changed})
+    assert found == status and text in answer["error"]
+
+
+@pytest.mark.parametrize("path", ["drive-plans", "drive-changes"])
+def test_the_owner_of_an_account_moves_nothing(ask, path):
+    assert ask("POST", path, {**NEW, "version": 1}, user="admin:admin")[0] == 403

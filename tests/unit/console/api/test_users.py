@@ -1,0 +1,78 @@
+"""Users and access keys by the console's API: the same changes as by `objstore user`, and who may make them."""
+
+import json
+
+import pytest
+
+from objstore.admin.users.operations import Users
+from tests.support.cluster import objstore
+
+BOSS, OWNER = "cluster:admin", "admin:admin"
+
+
+def test_a_new_cluster_has_an_administrator_besides_its_first_user(ask):
+    assert ask("GET", "users", user=OWNER)[0] == 403
+    status, found = ask("GET", "users")
+    assert status == 200
+    assert found["users"] == [
+        {"user": OWNER, "groups": [".admin"]},
+        {"user": BOSS, "groups": [".admin", ".reseller_admin"]},
+    ]
+    assert [key["user"] for key in found["access_keys"]] == [OWNER, BOSS]
+
+
+def test_keys_are_in_the_answer_that_makes_them_and_in_no_list(ask, directory):
+    status, made = ask("POST", "users", {"user": "photos:b/ob", "groups": ["friends"]})
+    assert (status, made["notes"]) == (200, [])
+    assert objstore("user", "key", directory.root, "photos:b/ob")[1].strip() == made["key"]
+    pair = ask("POST", "access-keys", {"user": "photos:b/ob", "name": "", "expires": None})[1]
+    another = ask("POST", "users/photos:b%2Fob")[1]["key"]
+    assert objstore("user", "key", directory.root, "photos:b/ob")[1].strip() == another != made["key"]
+    listed = json.dumps(ask("GET", "users")[1])
+    assert pair["id"] in listed
+    assert not [secret for secret in (made["key"], another, pair["secret"]) if secret in listed]
+
+
+def test_users_are_limited_and_removed(ask, directory):
+    ask("POST", "users", {"user": "photos:größe", "groups": [".admin"]})
+    assert ask("PUT", "users/photos:gr%C3%B6%C3%9Fe", {"groups": []}) == (200, {"notes": []})
+    users = Users(directory, "")
+    assert next(user for user in users.all() if user.account == "photos").groups == ()
+    assert ask("DELETE", "users/photos:gr%C3%B6%C3%9Fe") == (200, {"notes": []})
+    assert [user.account for user in users.all()] == ["admin", "cluster"]
+    authors = directory.log_file("changes", "-").read_text()
+    assert authors.count(f'author="{BOSS}"') == 3
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body", "status", "text"),
+    [
+        ("POST", "users", {"user": "nobody", "groups": []}, 409, "expected ACCOUNT:USER"),
+        ("POST", "users", {"user": OWNER, "groups": []}, 409, "already exists"),
+        ("POST", "users", {"user": "a:b", "groups": "x"}, 400, "groups"),
+        ("POST", "users", {"user": "a:b", "groups": ["two words"]}, 409, "may not contain white space"),
+        ("POST", "users", {"user": "a:b", "groups": [""]}, 409, "a group name must not be empty"),
+        ("POST", "users", None, 400, "expected JSON"),
+        ("PUT", f"users/{BOSS}", {"groups": [".admin"]}, 409, "another administrator"),
+        ("DELETE", f"users/{BOSS}", None, 409, "another administrator"),
+        ("DELETE", "users/a:nobody", None, 409, "no user a:nobody"),
+        ("DELETE", "users/%FF", None, 412, "UTF8"),
+        ("DELETE", "access-keys/OBJNONE", None, 409, "no access key OBJNONE"),
+        ("POST", "access-keys", {"user": OWNER, "name": "x" * 101, "expires": None}, 400, "name"),
+        ("POST", "access-keys", {"user": OWNER, "name": "", "expires": 1}, 400, "expires"),
+        ("POST", "access-keys", {"user": "a:nobody", "name": ""}, 409, "no user a:nobody"),
+        ("PATCH", f"users/{OWNER}", None, 405, "expected PUT, POST, DELETE"),
+        ("GET", "users/", None, 405, "expected"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else None,
+)
+def test_what_cannot_be_done_is_said_and_changes_nothing(ask, directory, method, path, body, status, text):
+    before = directory.proxy_conf.read_bytes()
+    found, answer = ask(method, path, body)
+    assert found == status and text in answer["error"]
+    assert directory.proxy_conf.read_bytes() == before
+
+
+@pytest.mark.parametrize(("method", "path"), [("POST", "users"), ("DELETE", f"users/{BOSS}"), ("POST", "access-keys")])
+def test_the_owner_of_an_account_changes_nobody(ask, method, path):
+    assert ask(method, path, {}, user=OWNER)[0] == 403

@@ -1,0 +1,129 @@
+"""middleware/monitoring/node_metrics.py: what is read of the recon cache, the drives, the rings and the certificate."""
+
+import datetime
+import json
+import os
+
+import pytest
+
+from objstore import __version__
+from objstore.middleware.monitoring.node_metrics import DEFINITIONS, NodeMetrics, Storage
+from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.ring.formats.ring_file import save
+from tests.support.certificates import make_authority
+from tests.support.rings import make_ring
+
+
+@pytest.fixture
+def node(tmp_path):
+    for name in ("devices/sdb1", "devices/sdb2", "swift", "cache"):
+        (tmp_path / name).mkdir(parents=True)
+    return tmp_path
+
+
+def tell(node, kind, **entries):
+    (node / "cache" / f"{kind}.recon").write_text(json.dumps(entries))
+
+
+def shown(metrics):
+    """Metric → label values → value."""
+    return {
+        family.definition.name: {tuple(sample.labels.values()): sample.value for sample in family.samples}
+        for family in metrics.families()
+    }
+
+
+def storage(node, kind="object"):
+    return shown(NodeMetrics(node / "swift", None, Storage(kind, node / "cache", Disks(node / "devices", False))))
+
+
+def test_rings_and_the_release(node):
+    metrics = NodeMetrics(node / "swift")
+    save(make_ring(version=7), node / "swift" / "object-1.ring.gz")
+    (node / "swift" / "account.ring.gz").write_text("no ring")
+    found = shown(metrics)
+    assert found["objstore_ring_version"] == {("object-1",): 7}
+    assert found["objstore_build_info"] == {(__version__,): 1}
+    save(make_ring(version=8), node / "swift" / "object-1.ring.gz")
+    assert shown(metrics)["objstore_ring_version"] == {("object-1",): 8}
+
+
+def test_the_end_of_the_certificate(node):
+    until = datetime.datetime(2031, 2, 3, tzinfo=datetime.UTC)
+    file = node / "x.pem"
+    os.replace(make_authority(node).issue("a.example", until=until.replace(tzinfo=None)), file)
+    found = shown(NodeMetrics(node / "swift", file))
+    assert found["objstore_certificate_expiry_timestamp_seconds"] == {(): until.timestamp()}
+    for content in ("no certificate", None):
+        file.write_text(content) if content else file.unlink()
+        assert not shown(NodeMetrics(node / "swift", file))["objstore_certificate_expiry_timestamp_seconds"]
+
+
+def test_drives(node):
+    disks = [{"path": "/srv/node/sdb1", "kernel_name": "sdb1", "errors": 3}]
+    tell(node, "drive", drive_audit_errors=3, drive_audit_devices=disks)
+    found = storage(node)
+    assert found["objstore_drive_mounted"] == {("sdb1",): 1, ("sdb2",): 1}
+    assert found["objstore_drive_errors"] == {("sdb1",): 3, ("sdb2",): 0}
+    assert found["objstore_drive_size_bytes"]["sdb1",] > found["objstore_drive_available_bytes"]["sdb1",] > 0
+
+
+def test_a_drive_that_is_not_mounted_has_no_size(node):
+    metrics = NodeMetrics(node / "swift", None, Storage("object", node / "cache", Disks(node / "devices", True)))
+    found = shown(metrics)
+    assert found["objstore_drive_mounted"] == {("sdb1",): 0, ("sdb2",): 0}
+    assert found["objstore_drive_size_bytes"] == found["objstore_drive_errors"] == {}
+
+
+def test_queues(node):
+    stats = {"failures_oldest_timestamp": 5.5}
+    tell(node, "object", async_pending=4, object_updater_stats=stats, replication_last=9.5, quarantined_items=2)
+    tell(node, "container", replication_last=8.5, quarantined_items=1)
+    found = storage(node)
+    assert found["objstore_async_pendings"] == {(): 4}
+    assert found["objstore_async_pending_oldest_timestamp_seconds"] == {(): 5.5}
+    assert found["objstore_quarantined_items"] == {("object",): 2}
+    assert found["objstore_replication_timestamp_seconds"] == {("object",): 9.5}
+    found = storage(node, "container")
+    assert (found["objstore_quarantined_items"], "objstore_async_pendings" in found) == ({("container",): 1}, False)
+
+
+def test_daemons_of_the_servers_kind(node):
+    def entry(started, elapsed, failures, success):
+        totals = {"jobs": 1, "success": success}
+        return {"started": started, "elapsed": elapsed, "failures": failures, "totals": totals}
+
+    tell(
+        node,
+        "daemons",
+        **{
+            "object-updater": entry(1.0, 2.0, 0, 5),
+            "object-replicator #0": entry(30.0, 2.0, 1, 5),
+            "object-replicator #1": entry(20.0, 4.0, 2, 6),
+            "container-updater": entry(1.0, 2.0, 0, 5),
+        },
+    )
+    found = storage(node)
+    updater, replicator = ("object-updater",), ("object-replicator",)
+    assert found["objstore_daemon_pass_start_timestamp_seconds"] == {updater: 1.0, replicator: 20.0}
+    assert found["objstore_daemon_pass_duration_seconds"] == {updater: 2.0, replicator: 4.0}
+    assert found["objstore_daemon_pass_failures"] == {updater: 0, replicator: 3}
+    assert found["objstore_daemon_items_total"]["object-replicator", "success"] == 11
+
+
+@pytest.mark.parametrize("value", [None, "x", [1], {"a": "b"}, True, float("nan"), float("inf")])
+def test_what_is_no_number_is_left_out(node, value):
+    entry = {"started": value, "elapsed": value, "failures": value, "totals": value}
+    tell(node, "object", async_pending=value, object_updater_stats=value, replication_last=value)
+    tell(node, "drive", drive_audit_errors=1, drive_audit_devices=value)
+    tell(node, "daemons", **{"object-updater": entry, "object-auditor": value})
+    found = storage(node)
+    assert not any(numbers for name, numbers in found.items() if "daemon" in name or "async" in name)
+
+
+def test_a_node_without_anything_says_what_it_can(tmp_path):
+    found = storage(tmp_path)
+    assert {name for name, numbers in found.items() if numbers} == {
+        "objstore_node_seen_timestamp_seconds", "objstore_build_info"
+    }  # fmt: skip
+    assert set(found) == {definition.name for definition in DEFINITIONS}

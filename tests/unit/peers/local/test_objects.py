@@ -1,0 +1,169 @@
+"""LocalObjects answers as the object server does, or leaves it to him."""
+
+import errno
+import os
+
+import pytest
+
+from objstore.consistency.sync_state import withhold
+from objstore.peers.exchange import BackendRequest
+from objstore.peers.local.objects import BODY_BYTES_AT_MOST, Drives, LocalObjects
+from objstore.ring.model import Node
+from objstore.runtime.disk.cached_fs import CachedFs
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from tests.support.object_server import SECRETS, ObjectNode
+from tests.support.rings import make_device
+
+NODE = Node(make_device(1, device="sdb1", ip="10.0.0.1", port=6200), index=0)
+POLICY = "X-Backend-Storage-Policy-Index"
+STORED = {
+    "a small body": ("/5/a/c/small", b"body"),
+    "no body": ("/5/a/c/empty", b""),
+    "the largest": ("/5/a/c/largest", b"x" * BODY_BYTES_AT_MOST),
+    "a name of any bytes": ("/5/a/%C3%A4%20c/100%25%0A/%C3%BF", b"named"),
+    "changed by a POST": ("/5/a/c/changed", b"changed"),
+}
+OTHERWISE = {
+    "never heard of": ("GET", "/5/a/c/other", {}),
+    "deleted": ("GET", "/5/a/c/gone", {}),
+    "deleted, how new": ("TIMES", "/5/a/c/gone", {}),
+    "another policy": ("GET", "/5/a/c/small", {POLICY: "2"}),
+    "large": ("GET", "/5/a/c/large", {}),
+    "one that expires": ("GET", "/5/a/c/expires", {}),
+    "a range": ("GET", "/5/a/c/small", {"Range": "bytes=0-1"}),
+    "a condition": ("HEAD", "/5/a/c/small", {"If-None-Match": "*"}),
+    "a container": ("GET", "/5/a/c", {}),
+    "no UTF-8": ("GET", "/5/a/c/%FF", {}),
+    "a partition above": ("GET", "/../a/c/small", {}),
+    "a write": ("POST", "/5/a/c/small", {}),
+}
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    server = ObjectNode(tmp_path_factory.mktemp("node"))
+    for path, body in STORED.values():
+        assert server.put(f"/sdb1{path}", body).status == 201
+    server.call("POST", "/sdb1/5/a/c/changed", {"X-Timestamp": "1795238401.00000", "X-Object-Meta-New": "\xc3\xa4"})
+    assert server.put("/sdb1/5/a/c/large", b"x" * (BODY_BYTES_AT_MOST + 1)).status == 201
+    assert server.put("/sdb1/5/a/c/expires", b"soon", X_Delete_At="1895238401").status == 201
+    assert server.put("/sdb1/5/a/c/gone", b"gone").status == 201
+    server.call("DELETE", "/sdb1/5/a/c/gone", {"X-Timestamp": "1795238402.00000"})
+    return server
+
+
+@pytest.fixture
+def local(server):
+    if not CachedFs.is_possible():
+        pytest.skip("this kernel cannot say what it has in memory: Linux 5.12 or later, without a filter for openat2")
+    return LocalObjects({NODE.address: Drives(Devices(server.root, False), str(server.root))}, SECRETS)
+
+
+@pytest.mark.parametrize("path, body", STORED.values(), ids=STORED)
+@pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES"])
+def test_what_is_in_memory_is_answered_as_its_server_does(server, local, method, path, body):
+    found = local.answer(NODE, BackendRequest(method, path, [(POLICY, "0")]))
+    asked = server.call(method, f"/sdb1{path}", {POLICY: "0"})
+    if method == "TIMES":
+        del asked.headers["content-length"]  # Answers by lines have none.
+    assert (found.head.status, found.head.headers) == (asked.status, asked.headers)
+    assert found.body == asked.body == (body if method == "GET" else b"")
+    assert found.head.length == len(found.body)
+
+
+@pytest.mark.parametrize("method, path, headers", OTHERWISE.values(), ids=OTHERWISE)
+def test_whatever_is_less_plain_is_left_to_the_server(local, method, path, headers):
+    assert local.answer(NODE, BackendRequest(method, path, list(headers.items()))) is None
+
+
+def test_other_nodes_are_asked(local):
+    other = Node(make_device(2, device="sdb1", ip="10.0.0.2", port=6200), index=1)
+    assert local.has(NODE) and not local.has(other)
+    assert local.answer(other, BackendRequest("GET", "/5/a/c/small", [])) is None
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES"])
+def test_a_copy_without_a_vote_is_left_to_the_server(tmp_path, local, method):
+    server = ObjectNode(tmp_path)
+    assert server.put("/sdb1/5/a/c/o", b"old").status == 201
+    local = LocalObjects({NODE.address: Drives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    assert local.answer(NODE, BackendRequest(method, "/5/a/c/o", [])) is not None
+    withhold(Fs(), tmp_path / "sdb1")
+    assert local.answer(NODE, BackendRequest(method, "/5/a/c/o", [])) is None
+
+
+def test_damage_is_left_to_the_server(tmp_path, local):
+    server = ObjectNode(tmp_path)
+    assert server.put("/sdb1/5/a/c/o", b"as written").status == 201
+    data = next(server.directory("/sdb1/5/a/c/o").iterdir())
+    with open(data, "r+b") as file:
+        file.write(b"X")
+    local = LocalObjects({NODE.address: Drives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    assert local.answer(NODE, BackendRequest("HEAD", "/5/a/c/o", [])) is not None
+    assert local.answer(NODE, BackendRequest("GET", "/5/a/c/o", [])) is None
+    assert data.exists()
+
+
+def not_in_memory(*_):
+    raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+
+
+def test_what_a_disk_would_have_to_be_waited_for_is_left_to_the_server(local, monkeypatch):
+    monkeypatch.setattr(CachedFs, "open_read", not_in_memory)
+    assert local.answer(NODE, BackendRequest("GET", "/5/a/c/small", [])) is None
+
+
+def test_the_servers_here_are_those_whose_files_lie_beside_swift_conf(tmp_path, local):
+    node = "[DEFAULT]\nbind_ip = 10.0.0.{0}\nbind_port = 62{0}0\ndevices = /srv/{0}\nmount_check = no\n"
+    (tmp_path / "object-server.conf").write_text(node.format(1))
+    for number in (2, 3):
+        (tmp_path / f"n{number}").mkdir()
+        (tmp_path / f"n{number}" / "object-server.conf").write_text(node.format(number))
+    (tmp_path / "n4").mkdir()
+    (tmp_path / "n4" / "object-server.conf").write_text("no ini file")
+    found = LocalObjects.beside(tmp_path, SECRETS)
+    ports = {
+        number: found.has(Node(make_device(1, ip=f"10.0.0.{number}", port=6200 + 10 * number), 0))
+        for number in range(1, 5)
+    }
+    assert ports == {1: True, 2: True, 3: True, 4: False}
+
+
+def test_a_machine_without_object_servers_asks(tmp_path):
+    assert LocalObjects.beside(tmp_path, SECRETS) is None
+
+
+@pytest.fixture
+def copies(tmp_path, local):
+    """(two servers here with the same object, three nodes of which the last is elsewhere, who reads them)."""
+    servers = [ObjectNode(tmp_path / name) for name in "ab"]
+    nodes = [Node(make_device(number, device="sdb1", ip=f"10.0.0.{number}", port=6200), number) for number in range(3)]
+    for server in servers:
+        assert server.put("/sdb1/5/a/c/o", b"body").status == 201
+    drives = {
+        node.address: Drives(Devices(server.root, False), str(server.root))
+        for node, server in zip(nodes, servers, strict=False)
+    }
+    return servers, nodes, LocalObjects(drives, SECRETS)
+
+
+def test_a_majority_that_is_here_agrees_without_anybody_being_asked(copies):
+    _, nodes, local = copies
+    node, found = local.agreed(nodes[::-1], 2, BackendRequest("GET", "/5/a/c/o", []))
+    assert (node, found.head.status, found.body) == (nodes[1], 200, b"body")
+    assert local.agreed(nodes, 3, BackendRequest("GET", "/5/a/c/o", [])) is None
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [("Range", "bytes=0-1")])) is None
+
+
+@pytest.mark.parametrize("which", [0, 1])
+@pytest.mark.parametrize("change", ["PUT", "POST", "DELETE", "no vote"])
+def test_copies_that_differ_do_not(copies, which, change):
+    servers, nodes, local = copies
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is not None
+    if change == "no vote":
+        withhold(Fs(), servers[which].root / "sdb1")
+    else:
+        later = {"X-Timestamp": "1895238401.00000", "Content-Type": "text/plain", "Content-Length": "0"}
+        assert servers[which].call(change, "/sdb1/5/a/c/o", later).status < 300
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is None

@@ -1,0 +1,99 @@
+"""Accounts and containers where consistency is strong, over real storage servers and through several machines."""
+
+import json
+
+import pytest
+
+from tests.support.storage_nodes import Away
+
+CONTAINER = "/v1/AUTH_a/c"
+COLOUR = "x-container-meta-colour"
+
+
+@pytest.fixture
+def primaries(machines):
+    return [node.id for node in machines[0].app._services.container_place("AUTH_a", "c").primaries]
+
+
+def names(proxy, query=""):
+    return [row["name"] for row in json.loads(proxy.request("GET", CONTAINER, query=query).body)]
+
+
+def test_every_listing_has_what_one_replica_missed(strong_nodes, machines, primaries):
+    proxy = machines[0]
+    for number, missing in enumerate(primaries):
+        with Away(strong_nodes, missing, "containers"):
+            assert proxy.put(f"{CONTAINER}/o{number}", body=b"a").status == 201
+    assert {tuple(names(proxy)) for _ in range(6)} == {("o0", "o1", "o2")}
+    with Away(strong_nodes, primaries[0], "containers"):
+        proxy.delete(f"{CONTAINER}/o1")
+    assert {tuple(names(proxy)) for _ in range(6)} == {("o0", "o2")}
+
+
+def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, primaries):
+    with Away(strong_nodes, primaries[0], "containers"):
+        machines[0].put("/v1/AUTH_a/c2")
+        machines[0].put(f"{CONTAINER}/o", body=b"a")
+    strong_nodes.unplug(primaries[1])
+    assert {tuple(names(machines[1])) for _ in range(4)} == {("o",)}
+
+
+def test_without_a_majority_there_is_no_listing(strong_nodes, machines, primaries):
+    for number in primaries[:2]:
+        strong_nodes.unplug(number)
+    assert machines[1].get(CONTAINER).status == 503
+
+
+@pytest.mark.parametrize("method", ["POST", "PUT"])
+def test_what_one_machine_changes_counts_at_once_on_the_other(machines, method):
+    first, second = machines
+    for colour in ("red", "green", "blue"):
+        assert second.head(CONTAINER).status == 204  # It knows the container now.
+        assert first.request(method, CONTAINER, {COLOUR: colour}).status in (202, 204)
+        assert second.head(CONTAINER).headers[COLOUR] == colour
+
+
+def test_what_was_told_by_a_server_that_is_gone_counts_no_longer_than_what_others_told(
+    strong_nodes, machines, primaries
+):
+    """Whichever of them has told it."""
+    first, second = machines
+    for number in primaries:
+        second.app.infos.container({}, "AUTH_a", "c", fresh=True)
+        with_colour = {COLOUR: f"as {number} was gone"}
+        strong_nodes.stop(number, ("container",))
+        assert first.post(CONTAINER, with_colour).status == 204
+        assert second.app.infos.container({}, "AUTH_a", "c").meta["colour"] == with_colour[COLOUR]
+        strong_nodes.start(number)
+
+
+def test_a_container_made_deleted_and_made_again_is_so_on_the_other_machine(machines):
+    first, second = machines
+    assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
+    assert first.delete(f"{CONTAINER}/o").status == 204
+    assert first.delete(CONTAINER).status == 204
+    assert [second.get(CONTAINER).status, second.put(f"{CONTAINER}/o", body=b"a").status] == [404, 404]
+    assert first.put(CONTAINER).status == 201
+    assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
+
+
+def test_a_change_waits_for_nobody_who_was_not_told_anything(machines):
+    """Only other machines' leases count, and only those of this name."""
+    first, second = machines
+    services = first.app._services
+    second.head("/v1/AUTH_a/other")
+    first.head(CONTAINER)
+    place = services.container_place("AUTH_a", "c")
+    from objstore.peers.exchange import BackendRequest
+    from objstore.proxy.write.update_targets import same_for_all
+
+    headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), *services.holder_headers]
+    write = services.write(place, same_for_all(BackendRequest("POST", place.path, [*headers, ("Content-Length", "0")])))
+    assert write.status == 204
+    assert not any("x-objstore-leased" in reply.headers for reply in write.replies)
+
+
+def test_listings_of_servers_that_do_not_say_what_they_hold(strong_nodes, machines):
+    strong_nodes.unknown_methods |= {"TIMES", "SPREAD"}
+    machines[0].put(f"{CONTAINER}/o", body=b"a")
+    assert names(machines[1]) == ["o"]

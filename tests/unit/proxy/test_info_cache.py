@@ -1,0 +1,73 @@
+"""proxy/info_cache.py: what is known of accounts and containers, and who asks when nobody knows."""
+
+import pytest
+
+from objstore.core.info import ContainerInfo
+from objstore.proxy import info_cache
+from objstore.runtime import green
+from tests.support.storage_nodes import STRONG, StorageNodes, eventually
+
+PATH = "/v1/AUTH_a/c/o"
+
+
+@pytest.fixture
+def nodes(tmp_path):
+    with StorageNodes(tmp_path, **STRONG | {"concurrency_timeout": "10", "lend_timeout": "10"}) as running:
+        yield running
+
+
+@pytest.fixture
+def proxy(nodes):
+    proxy = nodes.proxy()
+    proxy.put("/v1/AUTH_a/c")
+    proxy.put(PATH, body=b"a")
+    return proxy
+
+
+def at_once(proxy, count=8):
+    proxy.app.infos._entries.clear()
+    return [task.join().status for task in [green.spawn(proxy.get, PATH) for _ in range(count)]]
+
+
+def test_requests_of_one_moment_ask_once_for_all(nodes, proxy):
+    before = [len(nodes.asked(kind, "HEAD")) for kind in ("account", "container")]
+    assert at_once(proxy) == [200] * 8
+    assert [len(nodes.asked(kind, "HEAD")) for kind in ("account", "container")] == [each + 1 for each in before]
+
+
+def test_writes_that_outlast_a_lease_ask_once_for_the_next(nodes, proxy, monkeypatch):
+    monkeypatch.setattr(info_cache, "LEASE_S", 60.0)
+    proxy.app.infos._entries.clear()
+    waiting, go_on = [], green.Future()
+
+    def waits(kind, node, environ):
+        if kind == "object":
+            waiting.append(node)
+            go_on.wait()
+
+    nodes.refuses = waits
+    putting = [green.spawn(proxy.put, f"{PATH}{number}", body=b"a") for number in range(8)]
+    eventually(lambda: len(waiting) == 8 * 3, "not all servers were asked")
+    proxy.app.infos._entries.clear()
+    before = len(nodes.asked("container", "HEAD"))
+    go_on.set()
+    assert [task.join().status for task in putting] == [201] * 8
+    assert len(nodes.asked("container", "HEAD")) == before + 1
+
+
+def test_nobody_goes_by_the_absence_of_a_container_that_another_may_have_found_by_now(nodes, proxy):
+    before = len(nodes.asked("container", "HEAD"))
+    assert [proxy.get("/v1/AUTH_a/new/o").status for _ in range(3)] == [404] * 3
+    assert len(nodes.asked("container", "HEAD")) >= before + 3
+
+
+def test_who_waited_for_an_answer_that_tells_nothing_asks_himself(proxy, monkeypatch):
+    infos = proxy.app.infos
+    fetch, unknown = infos.container_now, [ContainerInfo(status=503)]
+
+    def fetch_after_a_failure(*args):
+        green.sleep(0.01)
+        return unknown.pop() if unknown else fetch(*args)
+
+    monkeypatch.setattr(infos, "container_now", fetch_after_a_failure)
+    assert sorted(at_once(proxy)) == [200] * 7 + [503]

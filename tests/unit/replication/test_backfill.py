@@ -1,0 +1,154 @@
+"""How a drive comes by its votes (replication/backfill.py), with peers that answer by a script."""
+
+import shutil
+
+import pytest
+
+from objstore.consistency.sync_state import Votes, withhold
+from objstore.http.client.api import PeerTimedOut
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Reply
+from objstore.replication.backfill import RING_KNOWN_S, CatchingUp
+from objstore.ring.model import Move
+from objstore.runtime.disk.fs import Fs
+from objstore.wire.consistency import backfill
+from tests.support.clock import SimClock
+from tests.support.rings import make_ring
+
+OWN = 0
+RING = make_ring(part_power=3)
+ASSIGNED = {0, 2, 3, 4, 6, 7}
+"""Partitions of device 0: p is on devices p, p+1 and p+2, modulo 4."""
+
+
+class Peers:
+    """answers: device id → what it does with partitions; everything is confirmed where nothing is said."""
+
+    def __init__(self):
+        self.answers = {}
+        self.asked = []
+
+    def __call__(self, node, partition, headers, body):
+        _, partitions = backfill.asked({name.lower(): value for name, value in headers}.get, body)
+        assert partition == partitions[0]
+        self.asked.append((node.id, tuple(partitions)))
+        answer = self.answers.get(node.id, lambda wanted: wanted)(partitions)
+        if isinstance(answer, list):
+            return Reply(node, 200, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(answer))
+        return answer(node)
+
+
+def silent(_):
+    return lambda node: NodeFailure.of_error(node, PeerTimedOut("no answer"))
+
+
+def unmounted(_):
+    return lambda node: Reply(node, 507, {})
+
+
+def of_swift(_):
+    return lambda node: Reply(node, 200, {"content-type": "text/html"}, b"a pickle")
+
+
+class Node:
+    def __init__(self, root):
+        self.clock, self.peers, self.drive = SimClock(), Peers(), root / "d1"
+        self.drive.mkdir()
+        (root / "cache").mkdir()
+        self.votes = Votes(root, root / "cache", "objects", self.clock)
+        self.catching_up = CatchingUp(self.votes, Fs(), self.clock, self.peers)
+
+    def has(self):
+        return {partition for partition in range(8) if self.votes.has("d1", str(partition))}
+
+    def run_pass(self, ring=RING):
+        """How many partitions are left without a vote."""
+        lacking = self.catching_up.lacking("d1", ring, OWN)
+        return 0 if lacking is None else self.catching_up.catch_up("d1", lacking)
+
+
+@pytest.fixture
+def node(tmp_path):
+    """Its drive was emptied, a while ago."""
+    node = Node(tmp_path)
+    withhold(Fs(), node.drive)
+    node.catching_up.lacking("d1", RING, OWN)
+    node.clock.advance(RING_KNOWN_S)
+    return node
+
+
+def test_a_drive_of_a_cluster_that_never_had_marks_goes_on_voting(tmp_path):
+    node = Node(tmp_path)
+    assert (node.run_pass(), node.has(), node.peers.asked) == (0, ASSIGNED, [])
+
+
+def test_it_votes_when_all_others_have_brought_what_they_have(node):
+    assert node.has() == set()
+    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+    assert sorted(node.peers.asked) == [(1, (0, 3, 4, 7)), (2, (0, 2, 4, 6)), (3, (2, 3, 6, 7))]
+    assert node.catching_up.lacking("d1", RING, OWN) is None
+
+
+@pytest.mark.parametrize("answer", [silent, unmounted, lambda wanted: []], ids=["silent", "unmounted", "busy"])
+def test_what_one_of_them_may_still_have_gets_no_vote(node, answer):
+    node.peers.answers[3] = answer
+    assert (node.run_pass(), node.has()) == (4, {0, 4})
+    del node.peers.answers[3]
+    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+
+
+def test_who_does_a_part_is_asked_for_the_rest(node):
+    node.peers.answers[3] = lambda wanted: wanted[:3]
+    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+    assert [asked for asked in node.peers.asked if asked[0] == 3] == [(3, (2, 3, 6, 7)), (3, (7,))]
+
+
+def test_servers_that_know_nothing_of_it_stand_in_nobodys_way(node):
+    node.peers.answers[1] = of_swift
+    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+
+
+def test_a_partition_that_the_rings_bring_has_to_arrive_and_one_they_take_has_to_come_back(tmp_path):
+    node = Node(tmp_path)
+    node.run_pass()
+    moved = make_ring(devices=5, part_power=3)
+    assigned = {0, 3, 4, 5}
+    assert (node.run_pass(moved), node.has()) == (1, ASSIGNED & assigned)
+    assert node.peers.asked == []  # Somebody may still write by the ring before.
+    node.clock.advance(RING_KNOWN_S)
+    assert (node.run_pass(moved), node.has()) == (0, assigned)
+    node.run_pass()
+    assert node.has() == ASSIGNED & assigned
+
+
+def test_a_drive_that_is_replaced_meanwhile_has_no_vote_for_what_the_one_before_was_brought(node):
+    def replaced(wanted):
+        shutil.rmtree(node.drive)
+        node.drive.mkdir()
+        return wanted
+
+    node.peers.answers[1] = replaced
+    assert (node.run_pass(), node.has()) == (6, set())
+
+
+def test_the_source_of_a_moving_replica_keeps_its_vote_until_the_move_ends(tmp_path):
+    node = Node(tmp_path)
+    moving = RING.with_moves({1: Move(OWN, 3)})
+    assert (node.run_pass(moving), node.has()) == (0, ASSIGNED | {1})
+    assert (node.run_pass(moving), node.has()) == (0, ASSIGNED | {1})
+    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+
+
+def test_the_destination_needs_the_source_too_and_catches_up_a_second_time(node):
+    moving = RING.with_moves({0: Move(3, OWN)})
+    node.run_pass(moving)
+    node.clock.advance(RING_KNOWN_S)
+    node.peers.answers[3] = silent
+    assert node.run_pass(moving) and 0 not in node.has()
+    node.peers.answers.clear()
+    assert (node.run_pass(moving), node.has()) == (1, ASSIGNED)
+    node.peers.asked.clear()
+    assert (node.run_pass(moving), node.peers.asked) == (1, [])
+    node.clock.advance(RING_KNOWN_S)
+    assert (node.run_pass(moving), sorted(node.peers.asked)) == (0, [(1, (0,)), (2, (0,)), (3, (0,))])
+    assert node.catching_up.lacking("d1", moving, OWN) is None

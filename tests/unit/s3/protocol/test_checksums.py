@@ -1,0 +1,59 @@
+"""Checksums of requests: which values can be one, and what is kept of them."""
+
+import pytest
+
+from objstore.s3.protocol.checksums import SIZES, Checksum, announced, hasher, md5_of_header, stated, text
+from objstore.s3.protocol.errors import S3Error
+
+# Of "123456789": CRCs as catalogues have them, the others by `openssl dgst`.
+CHECK = {
+    "crc32": "y/Q5Jg==",
+    "crc32c": "4waSgw==",
+    "crc64nvme": "rosUhgp5mIg=",
+    "sha1": "98O8HYCOBHMq32eZZczDTKeuNEE=",
+    "sha256": "FeKw08M4keuw8e9gnsQZQgwg4yDOlMZfvIwzEkSOsiU=",
+}
+
+
+def code_of(function, *arguments):
+    with pytest.raises(S3Error) as caught:
+        function(*arguments)
+    return caught.value.code
+
+
+@pytest.mark.parametrize("algorithm", SIZES)
+def test_the_checksum_of_a_body(algorithm):
+    found = hasher(algorithm)
+    found.update(b"1234")
+    found.update(memoryview(bytearray(b"56789")))
+    assert text(found.digest()) == CHECK[algorithm]
+
+
+@pytest.mark.parametrize("value", ["", "bad", "dv+Mqg", "dv+Mqg==x", "AAAAAAAAAAA=", "ü"])
+def test_a_value_that_no_body_can_have_is_a_bad_digest(value):
+    assert code_of(stated, {"HTTP_X_AMZ_CHECKSUM_CRC32": value}) == "BadDigest"
+
+
+def test_two_checksums_in_headers_are_refused():
+    environ = {"HTTP_X_AMZ_CHECKSUM_CRC32": CHECK["crc32"], "HTTP_X_AMZ_CHECKSUM_SHA1": CHECK["sha1"]}
+    assert code_of(stated, environ) == "InvalidRequest"
+
+
+@pytest.mark.parametrize("trailer", ["x-amz-checksum-md5", "x-amz-meta-a", "x-amz-checksum-crc32,x-amz-checksum-sha1"])
+def test_only_a_known_checksum_may_come_behind_the_body(trailer):
+    assert code_of(announced, {"HTTP_X_AMZ_TRAILER": trailer}) == "InvalidRequest"
+
+
+def test_the_checksum_that_is_to_come_behind_the_body():
+    assert announced({"HTTP_X_AMZ_TRAILER": " X-Amz-Checksum-CRC32C "}) == "crc32c"
+
+
+@pytest.mark.parametrize("value", ["", "bad", "YWJyYWNhZGFicmE="])
+def test_a_content_md5_that_is_none(value):
+    assert code_of(md5_of_header, {"HTTP_CONTENT_MD5": value}) == "InvalidDigest"
+
+
+def test_what_is_stored_comes_back():
+    kept = Checksum("crc32", "y/Q5Jg==-3", "COMPOSITE")
+    assert Checksum.load(kept.stored) == kept
+    assert Checksum.load("md5=AAAA; type=FULL_OBJECT") is None
